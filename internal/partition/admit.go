@@ -16,7 +16,9 @@ import (
 //
 // txn is nil for a non-transactional batch. surveyed is the result of an earlier scan of the records, which saves
 // another scan; it may be nil.
-func (p *Partition) admit(b []byte, cfg *TopicConfig, txn *Transaction, surveyed *record.Surveyed) ([]byte, record.Header, error) {
+func (m *Manager) admit(
+	b []byte, cfg *TopicConfig, txn *Transaction, surveyed *record.Surveyed,
+) ([]byte, record.Header, error) {
 	if cfg.ReadOnly != nil {
 		return nil, record.Header{}, cfg.ReadOnly
 	}
@@ -26,7 +28,7 @@ func (p *Partition) admit(b []byte, cfg *TopicConfig, txn *Transaction, surveyed
 	}
 
 	// Scan the records once: during the conversion to the topic's codec, if one is needed.
-	rules := p.manager.rules(cfg)
+	rules := m.rules(cfg)
 	var found record.Found
 	codec := h.Codec()
 	if cfg.Recompress && codec != cfg.Compression {

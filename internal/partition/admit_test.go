@@ -181,7 +181,7 @@ func TestARecompressedBatchKeepsNoSpareCapacity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, _, err := c.leader.p.admit(plain, &c.cfg, nil, nil); err != nil || cap(b) > 2*len(b) {
+	if b, _, err := c.leader.m.admit(plain, &c.cfg, nil, nil); err != nil || cap(b) > 2*len(b) {
 		t.Errorf("%d bytes keep %d: %v", len(b), cap(b), err)
 	}
 }

@@ -60,7 +60,10 @@ func (nd *node) fetchAhead(upTo uint64) {
 // summary describes the applied state, what readers see of it, and the segments.
 func (nd *node) summary() []string {
 	p := nd.p
-	lines := []string{fmt.Sprint(p.applied.point(), p.applied.term, p.HighWatermark(), p.LastStable(), p.lastAbort.Load(), p.applied.producers.OpenTransactions())}
+	lines := []string{
+		fmt.Sprintf("%q", nd.encoded()),
+		fmt.Sprint(p.HighWatermark(), p.LastStable(), p.offsets.LastAbort(), p.OpenTransactions()),
+	}
 	for _, row := range nd.rows() {
 		lines = append(lines, fmt.Sprintf("%d %+v %d %t", row.Base, row.End, row.First, row.Closed))
 	}
@@ -105,7 +108,7 @@ func TestRunsLeaveTheSameStateAsSingleEntries(t *testing.T) {
 		}
 		c.agree()
 		rolls += len(runs.rows()) - 1
-		if runs.p.lastAbort.Load() > 0 {
+		if runs.p.offsets.LastAbort() > 0 {
 			aborts++
 		}
 	}

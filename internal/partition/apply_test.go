@@ -169,10 +169,10 @@ func TestProducersAreForgottenByTheLeadersDecision(t *testing.T) {
 		c.flow()
 	}
 	for _, nd := range c.nodes {
-		if nd.p.applied.producers.Get(1) != nil {
+		if producersOf(nd.p).Get(1) != nil {
 			t.Fatalf("node %d still knows producer 1", nd.id)
 		}
-		if nd.p.applied.producers.Get(2) == nil {
+		if producersOf(nd.p).Get(2) == nil {
 			t.Fatalf("node %d forgot producer 2, which is alive", nd.id)
 		}
 	}
@@ -212,7 +212,7 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	c.send(batchSpec{records: 3})
 	c.propose(false)
 	own := c.pending[0].entry
-	if !p.prepared(own) {
+	if !p.machine.PreparedHere(own) {
 		t.Fatal("the leader does not know its own bytes")
 	}
 	copied := withData(own, slices.Clone(own.Data))
@@ -220,11 +220,11 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	older.Term = new(own.GetTerm() - 1)
 	shorter := withData(own, own.Data[:len(own.Data)-1])
 	for name, e := range map[string]raftEntry{"copy": copied, "older term": older, "shorter": shorter} {
-		if p.prepared(e) {
+		if p.machine.PreparedHere(e) {
 			t.Errorf("the %s passes for the leader's own bytes", name)
 		}
 	}
-	if c.nodes[1].p.prepared(own) {
+	if c.nodes[1].p.machine.PreparedHere(own) {
 		t.Error("a follower trusts what it did not check")
 	}
 	copied.Data[len(copied.Data)-1] ^= 1
@@ -236,7 +236,7 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	d.send(batchSpec{records: 3})
 	d.propose(false)
 	d.depose(false) // as a leader it no longer is, it checks
-	if d.nodes[0].p.prepared(own) {
+	if d.nodes[0].p.machine.PreparedHere(own) {
 		t.Error("a deposed leader trusts what it prepared")
 	}
 }

@@ -3,10 +3,13 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 type batchSpec struct {
 	records  int

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -36,10 +37,10 @@ func TestOnlyPlainRecordsOfTopicsWithWriteCachingAreCached(t *testing.T) {
 		{"flush.messages=1", map[string]string{"write.caching": "true", "flush.messages": "1"}, false, plain, 0},
 		{"an internal topic", on, true, plain, 0},
 		{"a transaction's batch behind others", on, false, slices.Concat(plain, batch(true)), 0},
-		{"a command", on, false, command{kind: commandLogStart, arg: 1}.encode(1), 0},
+		{"a command", on, false, state.Command{Kind: state.CommandLogStart, Arg: 1}.Encode(1), 0},
 	} {
-		p := &Partition{manager: &Manager{cfg: ManagerConfig{Configs: func(string) TopicConfig { return NewTopicConfig(test.set, config.Layers{}) }}}}
-		p.internal = test.internal
+		configs := func(string) TopicConfig { return NewTopicConfig(test.set, config.Layers{}) }
+		p := &cachingPolicy{internal: test.internal, configs: configs}
 		if got := p.SyncWithin(test.data); got != test.want || p.UncleanElections() {
 			t.Errorf("%s: synced within %v, want %v; unclean elections: %v", test.name, got, test.want, p.UncleanElections())
 		}

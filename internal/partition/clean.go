@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -54,7 +55,7 @@ func (p *Partition) PauseCompaction() (resume func()) {
 // paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.manager.topicConfig(p.topic).Compaction
-	if !cfg.Enabled || p.closed.Load() || p.health.Ineligible() || p.fault.Load() != nil {
+	if !cfg.Enabled || p.role.Closed() || p.health.Ineligible() || p.role.Fault() != nil {
 		return st, false
 	}
 	if p.tier.List().Serves() || p.tier.Restoring() { // A pass must see the whole log.
@@ -67,7 +68,7 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 		return st, false
 	}
 	err := p.store.With(func(l *segment.Log) error {
-		st.Cleanable = l.Cleanable(p.lastStable.Load(), now, cfg.MinLag)
+		st.Cleanable = l.Cleanable(p.offsets.LastStable(), now, cfg.MinLag)
 		// After a repair, a copy or a partial pass, compacted files may count as dirty. Their
 		// tombstones stay on all replicas until a pass here has covered them.
 		unfinished := st.From < l.State().Holes
@@ -111,15 +112,16 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 // lastOfProducer says whether a batch is the last one of a known producer. Compaction keeps such a
 // batch, without records if none survives, so that producers' sequences can be restored from the
 // log.
-func (u *upkeep) lastOfProducer(h record.Header) bool {
+func (u *upkeep) lastOfProducer(h record.Header) (last bool) {
 	if h.ProducerID < 0 {
 		return false
 	}
-	p := u.p
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	q := p.applied.producers.Get(h.ProducerID)
-	return q != nil && q.IsLastBatch(h.BaseOffset)
+
+	u.p.machine.ReadProducers(func(t *producers.Table) {
+		q := t.Get(h.ProducerID)
+		last = q != nil && q.IsLastBatch(h.BaseOffset)
+	})
+	return last
 }
 
 // Step reads about max bytes and writes at most as many, or swaps one compacted file into the log. It must not be

@@ -7,6 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
@@ -83,7 +84,7 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.RetryBytes, 128<<20)
 	defaults.Set(&l.ScheduleJobs, share.ScheduleJobs)
 	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
-	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)
+	l.ActiveProducers = min(l.ActiveProducers, state.MaxEncodedProducers)
 	defaults.Set(&l.QuietProducers, 512)
 	defaults.Set(&l.FlushInterval, 5*time.Second)
 	defaults.Set(&l.FlushBytes, 64<<20)

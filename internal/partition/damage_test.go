@@ -309,7 +309,7 @@ func TestASoundBatchBetweenTwoLostOnesStaysReadable(t *testing.T) {
 	nd.damageAt(5)
 	nd.damageAt(60)
 	c.advance(2 * time.Minute)
-	if _, _, _, err := nd.p.findTime(begin+60, false); !errors.Is(err, ErrDamaged) {
+	if _, _, _, err := nd.p.reader.FindTime(begin+60, false); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("the lookup returns %v", err)
 	}
 	c.advance(2 * time.Minute)

@@ -6,7 +6,7 @@
 //
 //   - A partition's log is its segments, which hold committed batches only (package segment).
 //   - The write-ahead log holds the raft entries of all groups of a node (package wal). A replica's
-//     checkpoint there is its state without the records (checkpoint.go), as of a raft index, and
+//     checkpoint there is its state without the records (state.State), as of a raft index, and
 //     the manifest of its files. A restart applies the entries after that index again.
 //   - A snapshot mark is the record in the write-ahead log that replaces a replica's checkpoint and
 //     entries by a snapshot of the leader's state (wal.KindInstall).
@@ -14,7 +14,7 @@
 //     (package multiraft). Each serves many groups.
 //   - The manifest lists a replica's segment files. A generation is a directory with one complete set of them.
 //   - A step is one piece of background work, which a worker of the Manager runs.
-//   - A command is a raft entry that changes the state in another way than by plain record batches (command.go).
+//   - A command is a raft entry that changes the state in another way than by plain record batches (state.Command).
 //   - A fenced replica takes no further part in its Raft group. An ineligible replica takes part but should not lead,
 //     for example because some of its records are corrupt.
 //   - A catch-up copies records from the leader's segments to a follower that is too far behind for the Raft log. It
@@ -37,7 +37,7 @@
 //     record, makes the header agree with the records (admit.go), and enqueues a proposal.
 //  2. Prepare runs on the leader's raft shard. It decides sequence, base offset, leader epoch and
 //     append time. It decides against the applied state and the overlay, which holds the batches
-//     that this leader has prepared in its term and not applied yet (prepare.go, overlay.go).
+//     that this leader has prepared in its term and not applied yet (state.Machine).
 //  3. Apply runs on the applier of every replica, once the entry is committed. It carries out the
 //     leader's decisions, and reads neither a clock nor a configuration. It appends the batches to
 //     the segments, updates the producers, moves the high watermark, and wakes the fetches that
@@ -48,10 +48,10 @@
 //
 // # How a batch is read
 //
-//  1. Fetch runs on the caller's goroutine. It checks the client's leader epoch (epochs.go), and that this replica
-//     may serve (leadership.go).
+//  1. Fetch runs on the caller's goroutine. It checks the client's leader epoch, and that this replica may serve
+//     (package role).
 //  2. It loads the log start, the last stable offset and the high watermark, and checks the fetch offset against
-//     them. Their invariants stand beside their fields in Partition.
+//     them. state.Offsets states their invariants.
 //  3. It reads the segments, and for read_committed also the aborted transactions among the batches.
 //  4. If there is too little to read, the caller registers a Waiter, which Apply wakes (wait.go).
 //
@@ -60,6 +60,10 @@
 //
 // # Packages below this one
 //
+//   - state: the applied state, the decisions of the leader, and the encoding of checkpoints and commands
+//   - role: whether the replica serves as the leader, and if not, why
+//   - appender: writes the batches of committed entries to the segments
+//   - reader: checks clients' offsets and epochs, and reads the segments for them
 //   - producers: the sequences and transactions of idempotent producers
 //   - store: the partition's files, and which generation of them is in use
 //   - catchup: sends records to replicas that lack them, and fetches them
@@ -79,7 +83,7 @@
 //
 //	store.Store (Acquire)       which generation is in use; held for reading while its files are used, never taken by the raft shard
 //	store.Generation.Appending  appending to the segments: the applier, and a catch-up that fetches records ahead of it
-//	Partition.mu                applied state, overlay, leadership; never held over I/O, so that the raft shard never waits for a disk
+//	state.Machine               applied state, overlay, leadership, share queues; never held over I/O
 //	the locks in integrity and catchup, and those of the watchers and waiters
 //	Manager.mu                  may be taken with any of the others held
 //

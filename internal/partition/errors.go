@@ -5,6 +5,9 @@ import (
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/partition/producers"
+	"github.com/chronik-go/chronik/internal/partition/reader"
+	"github.com/chronik-go/chronik/internal/partition/role"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -28,7 +31,7 @@ var (
 	ErrOutOfOrderSequence = producers.ErrOutOfOrderSequence
 	// ErrEarlyBatch: the producer is unknown here, and an earlier batch from it may still be
 	// missing. This batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries again).
-	ErrEarlyBatch = errors.New("an earlier batch may be missing")
+	ErrEarlyBatch = state.ErrEarlyBatch
 	// ErrInvalidProducerEpoch: a newer instance of the producer has written
 	// (INVALID_PRODUCER_EPOCH).
 	ErrInvalidProducerEpoch = producers.ErrFencedEpoch
@@ -38,22 +41,21 @@ var (
 	// ErrTooManyProducers: the state of other idempotent producers takes all the memory that the
 	// node allows for it. The batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries
 	// again).
-	ErrTooManyProducers = errors.New("no memory is left for another idempotent producer on the partition's leader: " +
-		"idle producers expire after producer.id.expiration.ms")
+	ErrTooManyProducers = state.ErrTooManyProducers
 	// ErrStorage: the disk is nearly full, or has failed; the batch is not in the log
 	// (KAFKA_STORAGE_ERROR).
 	ErrStorage = store.ErrStorage
 	// ErrFencedLeaderEpoch: the client knows an older leader epoch than this replica
 	// (FENCED_LEADER_EPOCH).
-	ErrFencedLeaderEpoch = errors.New("leader epoch is fenced")
+	ErrFencedLeaderEpoch = role.ErrFencedLeaderEpoch
 	// ErrUnknownLeaderEpoch: the client knows a newer leader epoch than this replica
 	// (UNKNOWN_LEADER_EPOCH).
-	ErrUnknownLeaderEpoch = errors.New("leader epoch is not known yet")
+	ErrUnknownLeaderEpoch = role.ErrUnknownLeaderEpoch
 	// ErrOffsetOutOfRange matches every *OffsetOutOfRangeError.
-	ErrOffsetOutOfRange = errors.New("offset out of range")
+	ErrOffsetOutOfRange = state.ErrOffsetOutOfRange
 	// ErrOffsetNotAvailable: this follower has not applied that offset yet (OFFSET_NOT_AVAILABLE;
 	// the client tries again).
-	ErrOffsetNotAvailable = errors.New("offset not available yet")
+	ErrOffsetNotAvailable = reader.ErrOffsetNotAvailable
 	// ErrUnsupportedTimestamp: a negative timestamp without a meaning (UNSUPPORTED_VERSION).
 	ErrUnsupportedTimestamp = errors.New("unsupported special timestamp")
 	// ErrPolicy: DeleteRecords on a topic whose cleanup.policy is compact alone (POLICY_VIOLATION).
@@ -65,23 +67,8 @@ var (
 	ErrUnknownPartition = errors.New("unknown partition")
 )
 
-var (
-	errProposal = errors.New("partition: proposal of an unknown type")
-	errCommand  = errors.New("partition: malformed command")
-	errState    = producers.ErrMalformed
-)
-
-// OffsetOutOfRangeError names the offsets that exist: [Start, End). A fetch at End is allowed, and
-// waits for records.
-type OffsetOutOfRangeError struct{ Offset, Start, End int64 }
-
-// Error implements error.
-func (e *OffsetOutOfRangeError) Error() string {
-	return fmt.Sprintf("offset %d is outside of the log, which goes from %d to %d", e.Offset, e.Start, e.End)
-}
-
-// Is makes errors.Is(err, ErrOffsetOutOfRange) true.
-func (e *OffsetOutOfRangeError) Is(target error) bool { return target == ErrOffsetOutOfRange }
+// OffsetOutOfRangeError names the offsets that exist.
+type OffsetOutOfRangeError = state.OffsetOutOfRangeError
 
 // RecordErrors is ErrInvalidTimestamp or ErrInvalidRecord, with the records that caused it
 // (KIP-467).

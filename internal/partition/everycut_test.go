@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -203,7 +204,7 @@ func (s *solo) work() {
 // end returns the offset at which the entries up to an index end.
 func (l logged) end(index uint64) (end int64) {
 	for _, e := range l.entries[:index-1] {
-		if !isCommand(e.Data) {
+		if !state.IsCommand(e.Data) {
 			end, _ = lastOf(e.Data)
 		}
 	}
@@ -226,7 +227,7 @@ func (s *solo) write(keep, term uint64, data ...[]byte) {
 	st := logged{term: term, vote: term % 3, entries: append([]*raftpb.Entry(nil), old.entries[:keep-1]...)}
 	end := st.end(keep)
 	for _, d := range data {
-		if !isCommand(d) {
+		if !state.IsCommand(d) {
 			end = setOffsets(d, end, int32(term))
 		}
 		st.entries = append(st.entries, &raftpb.Entry{Index: new(uint64(len(st.entries)) + 2), Term: new(term), Data: d})
@@ -278,7 +279,7 @@ func (s *solo) flush() {
 // batches from start on.
 func (l logged) records(start int64, index uint64) (all []byte) {
 	for _, e := range l.entries[:index-1] {
-		if end, _ := lastOf(e.Data); !isCommand(e.Data) && end > start {
+		if end, _ := lastOf(e.Data); !state.IsCommand(e.Data) && end > start {
 			all = append(all, e.Data...)
 		}
 	}
@@ -424,7 +425,7 @@ func (s *solo) close() {
 	s.m.mu.Lock()
 	s.m.closed = true
 	s.m.mu.Unlock()
-	s.p.closed.Store(true)
+	s.p.role.Close()
 }
 
 // cuts returns the power cuts to try when the disk may keep or lose each of a number of unsynced

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -42,21 +43,21 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	s.t.Helper()
 	old := s.now()
 	next := logged{term: old.term + 1, vote: (old.term + 1) % 3, entries: slices.Clone(old.entries[:s.committed-1])}
-	st := newState()
-	st.replica, st.term, st.start, st.end = s.self+1, next.term, s.p.LogStart(), next.end(s.committed)
+	st := state.Empty()
+	st.Replica, st.Term, st.Start, st.End = s.self+1, next.term, s.p.LogStart(), next.end(s.committed)
 	for i, d := range data {
-		st.end = setOffsets(d, st.end, int32(next.term))
+		st.End = setOffsets(d, st.End, int32(next.term))
 		next.entries = append(next.entries, &raftpb.Entry{Index: new(uint64(len(next.entries)) + 2), Term: new(next.term), Data: d})
 		if whole && (i == 0 || rng.IntN(3) == 0) {
-			st.start = st.end
+			st.Start = st.End
 		}
 	}
-	st.index, st.origin = uint64(len(next.entries))+1, st.end
-	snap := &raftpb.Snapshot{Data: st.encode(), Metadata: &raftpb.SnapshotMetadata{Index: new(st.index), Term: new(st.term)}}
-	start := st.start
+	st.Index, st.Origin = uint64(len(next.entries))+1, st.End
+	snap := &raftpb.Snapshot{Data: st.Encode(), Metadata: &raftpb.SnapshotMetadata{Index: new(st.Index), Term: new(st.Term)}}
+	start := st.Start
 	s.stage(snap, func(r catchup.Request) catchup.Chunk {
 		if rng.IntN(8) == 0 { // the leader deletes records meanwhile
-			start = max(start, next.end(s.committed+rng.Uint64N(st.index-s.committed+1)))
+			start = max(start, next.end(s.committed+rng.Uint64N(st.Index-s.committed+1)))
 		}
 		return next.chunk(r, start)
 	})
@@ -64,8 +65,8 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	s.states = append(s.states, logged{term: next.term, vote: next.vote, entries: old.entries}, next)
 	at := len(s.states) - 1
 	s.log.Append(wal.Write{
-		Group: soloLog, HardState: &raftpb.HardState{Term: new(next.term), Vote: new(next.vote), Commit: new(st.index)}, Sync: true,
-		Install: &wal.Checkpoint{Index: st.index, Term: st.term, State: snap.Data, Local: s.p.LocalFor(st.index)},
+		Group: soloLog, HardState: &raftpb.HardState{Term: new(next.term), Vote: new(next.vote), Commit: new(st.Index)}, Sync: true,
+		Install: &wal.Checkpoint{Index: st.Index, Term: st.Term, State: snap.Data, Local: s.p.LocalFor(st.Index)},
 		Done: func(err error) {
 			if err == nil {
 				s.acked = at
@@ -79,8 +80,8 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	if err := s.p.Install(snap); err != nil {
 		s.t.Fatal(err)
 	}
-	s.applied, s.committed = st.index, st.index
-	s.group().SetApplied(st.index)
+	s.applied, s.committed = st.Index, st.Index
+	s.group().SetApplied(st.Index)
 }
 
 // stage answers the replica's requests until the records of the snapshot are durable.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -44,7 +45,7 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 		var all [][]byte
 		for range n {
 			if rng.IntN(3) == 0 {
-				all = append(all, command{kind: commandLogStart}.encode(1))
+				all = append(all, state.Command{Kind: state.CommandLogStart}.Encode(1))
 				continue
 			}
 			entry := batch()
@@ -98,7 +99,8 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 		{"nothing for a while", func() { s.clk.Advance(3 * time.Second); s.work() }},
 		{"delete records", func() {
 			s.work()
-			s.write(end(), s.now().term, command{kind: commandLogStart, arg: s.now().end(s.applied)}.encode(1))
+			trim := state.Command{Kind: state.CommandLogStart, Arg: s.now().end(s.applied)}
+			s.write(end(), s.now().term, trim.Encode(1))
 			s.work()
 			s.commit(end())
 			s.flush()

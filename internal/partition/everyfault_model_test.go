@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
@@ -141,7 +142,7 @@ func (x *trial) parse(raw []byte) (list []tinyBatch) {
 func (x *trial) committed() []tinyBatch {
 	var raw []byte
 	for _, e := range x.log {
-		if len(e.Data) > 0 && !isCommand(e.Data) {
+		if len(e.Data) > 0 && !state.IsCommand(e.Data) {
 			raw = append(raw, e.Data...)
 		}
 	}

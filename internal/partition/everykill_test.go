@@ -187,7 +187,7 @@ func everyError(t *testing.T, seed uint64, length int) (faults int) {
 				f.Err, f.Count = syscall.ENOSPC, 1+rng.IntN(3)
 			}
 			fault := s.disk.Inject(f)
-			stopped := process.run(fault, do) || s.p.fault.Load() != nil
+			stopped := process.run(fault, do) || s.p.role.Fault() != nil
 			if fault.Fired() > 0 {
 				faults++
 				trail = append(trail, fmt.Sprintf("  %+v, stopped: %v", f, stopped))

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -19,7 +20,7 @@ func (p *Partition) Times(data []byte) extent.Times { return segment.TimesOf(dat
 // bytes, or may begin an extent if size is 0. Commands are never stored in extents. The result ThisFileUnread lets
 // the data bypass the page cache, because this replica is a follower that neither clients nor compaction read.
 func (p *Partition) Place(data []byte, times extent.Times, size int64) wal.Placement {
-	if isCommand(data) {
+	if state.IsCommand(data) {
 		return wal.NotKept
 	}
 	cfg := p.manager.topicConfig(p.topic).Segment
@@ -37,15 +38,4 @@ func (p *Partition) Place(data []byte, times extent.Times, size int64) wal.Place
 		return wal.ThisFileUnread
 	}
 	return wal.ThisFile
-}
-
-// placed returns where an extent holds the batches of an entry, without their first skip bytes.
-func (p *Partition) placed(index uint64, skip int) extent.Location {
-	r := p.raft()
-	if r == nil {
-		return extent.Location{}
-	}
-	at := r.Placed(index)
-	at.Off += int64(skip)
-	return at
 }

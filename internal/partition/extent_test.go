@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -152,7 +153,7 @@ func TestASegmentInAReleasedExtentEndsAtItsAge(t *testing.T) {
 		s.log.Checkpoint(otherLog, wal.Checkpoint{Index: i, Term: 1}, nil)
 		s.work()
 	}
-	s.write(2, 2, command{kind: commandLogStart}.encode(2))
+	s.write(2, 2, state.Command{Kind: state.CommandLogStart}.Encode(2))
 	s.work()
 	s.commit(3)
 	s.flush()

@@ -153,7 +153,7 @@ func TestLeaderServesOnlyOnceReady(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	c.leader.p.LeaderReady(c.term) // a late call, for a term that is over
-	if c.leader.p.leading.Load() != notLeading {
+	if c.leader.p.machine.Leading() != notLeading {
 		t.Fatal("a lost term came back")
 	}
 }
@@ -175,8 +175,8 @@ func TestDivergingEpoch(t *testing.T) {
 		want   *EpochEnd
 	}{
 		{2, 3, nil},
-		{2, 4, &EpochEnd{2, 3}},
-		{3, 3, &EpochEnd{2, 3}},
+		{2, 4, &EpochEnd{Epoch: 2, EndOffset: 3}},
+		{3, 3, &EpochEnd{Epoch: 2, EndOffset: 3}},
 		{4, 5, nil},
 		{5, 5, nil},
 	} {
@@ -321,8 +321,7 @@ func TestListOffsetLatestWaitsForAQuorumNoLongerThanItsContext(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	asked := make(chan struct{}, 1)
-	var r Replica = silent{replicaOf{c.leader}, asked}
-	c.leader.p.replica.Store(&r)
+	c.leader.p.role.Register(silent{replicaOf{c.leader}, asked})
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	answered := make(chan error, 1)

@@ -2,12 +2,10 @@ package partition
 
 import (
 	"testing"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
-	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // resumes sends a batch of a producer that the partition has forgotten, and sends it again when it
@@ -54,7 +52,7 @@ func TestAProducerWhoseFirstBatchNeverComesIsNotRefusedForEver(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	c.send(batchSpec{producer: 7, seq: 3}).wantAfter(c, ErrEarlyBatch)
-	c.clk.Advance(2 * earlyAge)
+	c.clk.Advance(2 * state.EarlyAge)
 	c.resumes(batchSpec{producer: 7, seq: 9}).want(t, 0, nil)
 }
 
@@ -78,9 +76,10 @@ func TestNoBatchTakesThePlaceOfOneThatIsRefusedAgain(t *testing.T) {
 		c.elect(0, false)
 		m := c.leader.p.manager
 		for range 3 {
-			m.stats.producerBytes.Add(budget.AccountOf(c.leader.p.topic), m.cfg.Limits.ProducerBytes) // in other partitions
+			// Other partitions use up the memory.
+			m.stats.producers.Bytes.Add(budget.AccountOf(c.leader.p.topic), m.cfg.Limits.ProducerBytes)
 			c.send(batchSpec{producer: 7}).wantAfter(c, ErrTooManyProducers)
-			m.stats.producerBytes.Add(budget.AccountOf(c.leader.p.topic), -m.cfg.Limits.ProducerBytes)
+			m.stats.producers.Bytes.Add(budget.AccountOf(c.leader.p.topic), -m.cfg.Limits.ProducerBytes)
 			c.send(batchSpec{producer: 7, seq: 1}).wantAfter(c, ErrEarlyBatch)
 		}
 		c.send(batchSpec{producer: 7}).wantAt(c, 0)
@@ -106,28 +105,6 @@ func (r *result) wantAfter(c *cluster, err error) {
 	c.t.Helper()
 	c.flow()
 	r.want(c.t, 0, err)
-}
-
-// A topic is deleted and created again while more producers write to it than a partition remembers
-// attempts of. All of them send the refused batch again every 100 ms, and get through in the end.
-func TestManyForgottenProducersAllGoOn(t *testing.T) {
-	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	var e earlyBatches
-	left := map[int64]bool{}
-	for id := range int64(maxEarly + maxEarly/4) {
-		left[id] = true
-	}
-	for range 100 {
-		for id := range int64(maxEarly + maxEarly/4) {
-			if left[id] && e.check(&record.Header{ProducerID: id, BaseSequence: 50}, clk) == nil {
-				delete(left, id)
-			}
-		}
-		clk.Advance(100 * time.Millisecond)
-	}
-	if len(left) > 0 {
-		t.Errorf("%d producers are refused for ever", len(left))
-	}
 }
 
 // Sequences begin again at 0 after 2^31 - 1. The batch with 0 is not the first one of a forgotten

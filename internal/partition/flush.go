@@ -6,6 +6,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
@@ -71,13 +72,13 @@ func (u *upkeep) forgetUnflushed() { u.p.manager.unflushed.Add(-u.unflushed.Swap
 // write-ahead log the checkpoint that says so (docs/internals/raft.md, rule 7).
 func (u *upkeep) flush() {
 	p := u.p
-	r := p.raft()
+	r := p.role.Raft()
 	if r == nil {
 		return
 	}
 	g := p.store.Acquire()
 	defer p.store.Release()
-	if g == nil || p.fault.Load() != nil {
+	if g == nil || p.role.Fault() != nil {
 		return
 	}
 	// Cleared before the state is taken: an entry applied from here on makes the partition dirty
@@ -85,16 +86,9 @@ func (u *upkeep) flush() {
 	u.dirty.Store(false)
 	u.forgetUnflushed()
 	now := p.manager.cfg.Clock.Now()
-	p.mu.Lock()
-	index, term := p.applied.index, p.applied.term
-	p.applied.ages = p.aging.ages(now)
-	due := u.saveDue(now)
-	var encode func() []byte
-	if due {
-		encode = p.applied.encoder()
-	}
-	p.mu.Unlock()
-	u.olderEntries.settle(r.Status(), term, now)
+	applied := p.machine.Checkpoint(now, func(size state.Size) bool { return u.saveDue(now, size) })
+	due := applied.Encode != nil
+	u.olderEntries.settle(r.Status(), applied.Term, now)
 	synced := due && u.syncWanted.Swap(false) // like dirty, it is cleared before the manifest is built
 	flushed, err := p.store.Flush(g)
 	if err != nil {
@@ -119,12 +113,12 @@ func (u *upkeep) flush() {
 				u.saveDurably()
 				return
 			}
-			raise(&u.savedIndex, int64(index))
+			raise(&u.savedIndex, int64(applied.Index))
 			u.durable.Store(flushed)
 			p.manager.enqueue(p, taskRemoveOld)
 		}
 	}
-	r.CheckpointLocal(index, term, encode(), flushed.Manifest, durable)
+	r.CheckpointLocal(applied.Index, applied.Term, applied.Encode(), flushed.Manifest, durable)
 }
 
 const (
@@ -140,17 +134,17 @@ const (
 )
 
 // saveDue says whether this flush is followed by a checkpoint. With a large state or manifest, some flushes skip the
-// checkpoint, unless the write-ahead log waits for one or the node stops. A restart then has more entries to apply. mu
-// is held.
-func (u *upkeep) saveDue(now time.Time) bool {
+// checkpoint, unless the write-ahead log waits for one or the node stops. A restart then has more entries to apply.
+func (u *upkeep) saveDue(now time.Time, size state.Size) bool {
 	p := u.p
 	if !u.saveWanted.Load() && !p.manager.ending.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
 		return false
 	}
-	if p.applied.producers.ArchiveBytes()+p.applied.shares.Bytes() <= smallArchive || u.saveWanted.Load() || p.manager.ending.Load() {
+	if size.Archive+size.Shares <= smallArchive || u.saveWanted.Load() || p.manager.ending.Load() {
 		return true
 	}
-	pause := time.Duration((p.manager.stats.producerBytes.Used()+int64(p.applied.shares.Bytes()))/(savedPerSecond/1000)) * time.Millisecond
+	bytes := p.manager.stats.producers.Bytes.Used() + int64(size.Shares)
+	pause := time.Duration(bytes/(savedPerSecond/1000)) * time.Millisecond
 	return now.Sub(u.savedAt) >= pause
 }
 
@@ -183,7 +177,8 @@ const cachedAfterRead = 256 << 20
 // of leaders for longer, and the next writes reuse the freed pages.
 func (u *upkeep) unread() bool {
 	p, at := u.p, u.readAt.Load()
-	return p.leading.Load() == notLeading && (at == 0 || p.Written()-at > cachedAfterRead) && !p.manager.topicConfig(p.topic).Compaction.Enabled
+	fetched := at != 0 && p.Written()-at <= cachedAfterRead
+	return p.Leading() == notLeading && !fetched && !p.manager.topicConfig(p.topic).Compaction.Enabled
 }
 
 // removeRetired removes the generations that are no longer needed.
@@ -231,23 +226,22 @@ func (u *upkeep) maintain() {
 	if cfg.Compaction.Enabled {
 		u.askCleaned(now)
 	}
-	p.aging.noteQuiet()
+	if sweep := p.machine.NoteQuiet(p.manager.quietProducers()); sweep {
+		p.manager.enqueue(p, taskSweep)
+	}
 	u.polls.age(now)
 	p.server.Tidy(now)
-	if p.leading.Load() != notLeading && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
+	if p.Leading() != notLeading && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
 		if due := u.retentionAt.Add(p.manager.cfg.Limits.RetentionInterval); !now.Before(due) {
 			u.retentionAt = now
-			if start := u.retention(clock.Expiry(p.manager.cfg.Clock), &cfg); start > p.logStart.Load() {
-				p.submit(&commandProposal{p: p, kind: commandLogStart, arg: start})
+			if start := u.retention(clock.Expiry(p.manager.cfg.Clock), &cfg); start > p.offsets.LogStart() {
+				p.submit(&state.CommandProposal{Kind: state.CommandLogStart, Arg: start})
 			}
 		}
 	}
 	u.removeOld()
 	u.shorten()
-	p.mu.Lock()
-	applied := p.applied.index
-	p.mu.Unlock()
-	p.unstageUpTo(applied)
+	p.unstageUpTo(p.machine.AppliedIndex())
 }
 
 // retention returns the offset at which the log may start by the topic's configuration. Records
@@ -256,13 +250,13 @@ func (u *upkeep) maintain() {
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
-		if l.State().Start > p.logStart.Load() {
+		if l.State().Start > p.offsets.LogStart() {
 			return nil // The oldest records are in object storage, where package tier enforces retention.
 		}
 		start = p.shares.Retained(p.Tier().Retention(cfg, now), func(r Retention) int64 {
 			under := cfg.Segment
 			under.RetentionAge = r.Age
-			return min(segment.StartInOversized(l, l.RetentionStart(now, under), under), p.highWatermark.Load())
+			return min(segment.StartInOversized(l, l.RetentionStart(now, under), under), p.offsets.HighWatermark())
 		})
 		over := int64(0)
 		if cfg.Segment.RetentionBytes >= 0 {

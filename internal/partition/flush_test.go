@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
@@ -171,7 +172,8 @@ func TestStopWithoutTimeToFlushLosesNothing(t *testing.T) {
 func TestOnlyUnreadFollowersLeaveThePageCache(t *testing.T) {
 	var cfg TopicConfig
 	m := &Manager{cfg: ManagerConfig{Configs: func(string) TopicConfig { return cfg }}}
-	p := &Partition{manager: m}
+	p := &Partition{manager: m, machine: state.New(state.Config{})}
+	p.meter.node = &m.traffic
 	p.upkeep.p = p
 	for _, step := range []struct {
 		name   string
@@ -179,8 +181,8 @@ func TestOnlyUnreadFollowersLeaveThePageCache(t *testing.T) {
 		unread bool
 	}{
 		{"a follower", func() {}, true},
-		{"a leader", func() { p.leading.Store(2) }, false},
-		{"a follower again", func() { p.leading.Store(notLeading) }, true},
+		{"a leader", func() { p.machine.BeginTerm(2, true) }, false},
+		{"a follower again", func() { p.machine.StopServing() }, true},
 		{"after a fetch", func() { p.NoteFetched(1) }, false},
 		{"some writes later", func() { p.written.Add(cachedAfterRead / 2) }, false},
 		{"many writes later", func() { p.written.Add(cachedAfterRead) }, true},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -308,7 +309,7 @@ func TestPowerCutInTheStagingAfterAnInstalledDelta(t *testing.T) {
 		if err != nil || len(gens) != 2 || again.n != 0 {
 			t.Fatalf("generations %v, %v, staging ended %d times", gens, err, again.n)
 		}
-		if st, _ := decodeState(f.cp.State); st.replica == f.p.self {
+		if st, _ := state.Decode(f.cp.State); st.Replica == f.p.self {
 			t.Fatal("the checkpoint is not the leader's: the test shows nothing")
 		}
 		f.crash(seed, seed%3 == 0)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -23,58 +24,6 @@ func resealed(b []byte, sumAt int, covers func(b []byte) uint32) []byte {
 	b = bytes.Clone(b)
 	binary.BigEndian.PutUint32(b[sumAt:], covers(b))
 	return b
-}
-
-func FuzzCommand(f *testing.F) {
-	for _, c := range []command{{kind: commandLogStart, arg: 0}, {kind: commandLogStart, arg: 1 << 40},
-		{kind: commandExpireProducers, arg: 7}, {kind: 99, arg: 1}, {kind: commandLogStart, arg: -1}} {
-		f.Add(c.encode(3))
-	}
-	f.Add(bytes.Repeat([]byte{commandMark}, commandSize))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, b := range [][]byte{b, resealed(b, 20, func(b []byte) uint32 { return crc32.Checksum(b[:20], castagnoli) })} {
-			c, err := decodeCommand(b)
-			if err != nil {
-				continue
-			}
-			if again := c.encode(int32(binary.BigEndian.Uint32(b[12:]))); !bytes.Equal(again, b) {
-				t.Fatalf("%x decodes to %+v, which encodes to %x", b, c, again)
-			}
-		}
-	})
-}
-
-func FuzzState(f *testing.F) {
-	st := newState()
-	st.replica, st.generation, st.index, st.term, st.start, st.end = 3, 4, 500, 6, 10, 900
-	for i := range int64(12) {
-		h := record.Header{BaseOffset: 10 + i*5, LastOffsetDelta: 4, ProducerID: i % 3, BaseSequence: int32(i/3) * 5, MaxTimestamp: i}
-		st.producers.Observe(&h, uint64(100+i))
-	}
-	for v := byte(1); v <= stateVersion; v++ {
-		f.Add(asVersion(&st, v))
-	}
-	st.producers.Archive(110)
-	f.Add(st.encode())
-	empty := newState()
-	f.Add(empty.encode())
-	f.Add([]byte("CP\x01\x00"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, b := range [][]byte{b, resealed(b, 4, func(b []byte) uint32 { return crc32.Checksum(b[8:], castagnoli) })} {
-			st, err := decodeState(b)
-			if err != nil || len(b) == 0 {
-				continue
-			}
-			again := st.encode()
-			if bytes.Equal(again[:4], b[:4]) && !bytes.Equal(again, b) {
-				t.Fatalf("%x\nencodes to\n%x", b, again)
-			}
-			// What an older format said is said in today's, and read back as the same.
-			if st2, err := decodeState(again); err != nil || !bytes.Equal(st2.encode(), again) {
-				t.Fatalf("%x\nencodes to\n%x, which comes back otherwise, %v", b, again, err)
-			}
-		}
-	})
 }
 
 func FuzzDeltaMessages(f *testing.F) {
@@ -141,7 +90,8 @@ func FuzzApply(f *testing.F) {
 	one := at(15, batchSpec{records: 3, producer: 11, seq: 15})
 	two := append(bytes.Clone(one), at(18, batchSpec{records: 1})...)
 	for _, b := range [][]byte{one, two, append(bytes.Clone(two), two...), one[:40], two[:len(two)-1],
-		command{kind: commandLogStart, arg: 6}.encode(2), command{kind: commandExpireProducers, arg: 3}.encode(2), append(bytes.Clone(one), 0)} {
+		state.Command{Kind: state.CommandLogStart, Arg: 6}.Encode(2),
+		state.Command{Kind: state.CommandExpireProducers, Arg: 3}.Encode(2), append(bytes.Clone(one), 0)} {
 		f.Add(b, false)
 		f.Add(b, true)
 	}
@@ -158,20 +108,22 @@ func FuzzApply(f *testing.F) {
 				nd.crash(1, true) // the segments have what the state has yet to hear of
 			}
 			p := nd.p
-			index, end, logEnd, start := p.applied.index, p.applied.end, p.current().State().End, p.applied.start
-			state, bytesBefore := nd.encoded(), nd.contents()
+			before := appliedState(p)
+			index, end, logEnd, start := before.Index, before.End, p.current().State().End, before.Start
+			encoded, bytesBefore := nd.encoded(), nd.contents()
 			err := p.Apply([]raftEntry{{Index: new(index + 1), Term: new(uint64(2)), Data: data}})
+			after := appliedState(p)
 			switch {
 			case err != nil:
-				if !bytes.Equal(nd.encoded(), state) || p.current().State().End != logEnd || p.HighWatermark() != end || !bytes.Equal(nd.contents(), bytesBefore) {
+				if !bytes.Equal(nd.encoded(), encoded) || p.current().State().End != logEnd || p.HighWatermark() != end || !bytes.Equal(nd.contents(), bytesBefore) {
 					t.Fatalf("refused with %v, and half done", err)
 				}
-				if p.refusal() == nil {
+				if p.role.Refusal() == nil {
 					t.Fatal("refused, and serves on")
 				}
-			case len(data) == 0 || isCommand(data):
-				if p.applied.index != index+1 || p.applied.end != end || p.applied.start < start || p.applied.start > end {
-					t.Fatalf("state %+v", p.applied)
+			case len(data) == 0 || state.IsCommand(data):
+				if after.Index != index+1 || after.End != end || after.Start < start || after.Start > end {
+					t.Fatalf("state %+v", after)
 				}
 			default:
 				want := end
@@ -183,8 +135,8 @@ func FuzzApply(f *testing.F) {
 					want = h.LastOffset() + 1
 					return err
 				})
-				if walk != nil || p.applied.end != want || p.HighWatermark() != want || p.current().State().End != max(want, logEnd) {
-					t.Fatalf("taken: %v; end %d, want %d", walk, p.applied.end, want)
+				if walk != nil || after.End != want || p.HighWatermark() != want || p.current().State().End != max(want, logEnd) {
+					t.Fatalf("taken: %v; end %d, want %d", walk, after.End, want)
 				}
 				if !bytes.HasSuffix(nd.contents(), data) && !behind {
 					t.Fatal("the segments do not end with the entry")

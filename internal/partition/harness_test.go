@@ -2,7 +2,9 @@ package partition
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -13,6 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/producers"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -197,7 +201,7 @@ func (nd *node) down(seed uint64, kill bool) {
 	nd.m.mu.Lock()
 	nd.m.closed = true // its timers must not do anything any more
 	nd.m.mu.Unlock()
-	nd.p.closed.Store(true)
+	nd.p.role.Close()
 	nd.m, nd.p = nil, nil
 	nd.fatal, nd.places = nil, nil
 	for _, w := range nd.cps[:int(seed%uint64(len(nd.cps)+1))] { // written, as the kernel happened to, and nobody was told
@@ -582,9 +586,30 @@ func (nd *node) from(off int64) []byte {
 // encoded returns a node's state without what may differ between replicas, such as which producers
 // are in the archive.
 func (nd *node) encoded() []byte {
-	st := nd.p.applied
-	st.replica, st.generation = 0, 0
-	return sealed(st.producers.AppendNewest(st.header(stateVersionPlain), st.producers.Len()))
+	st := appliedState(nd.p)
+	b := fmt.Appendln(nil, st.Index, st.Term, st.Start, st.End, st.Origin, st.Checksum)
+	table := producersOf(nd.p)
+	return table.AppendNewest(b, table.Len())
+}
+
+// encodedState returns the encoding of a partition's applied state.
+func encodedState(p *Partition) []byte {
+	return p.machine.Snapshot(p.manager.cfg.Clock.Now(), math.MaxInt).Encode()
+}
+
+// appliedState returns a copy of a partition's applied state.
+func appliedState(p *Partition) state.State {
+	st, err := state.Decode(encodedState(p))
+	if err != nil {
+		panic(err)
+	}
+	return st
+}
+
+// producersOf returns the applied producers of a partition on which no other goroutine works.
+func producersOf(p *Partition) (table *producers.Table) {
+	p.machine.ReadProducers(func(t *producers.Table) { table = t })
+	return table
 }
 
 func (c *cluster) agree() {

@@ -6,21 +6,12 @@ import (
 	"sync"
 	"uuid"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Transaction says to which transaction a batch belongs.
-type Transaction struct {
-	// ID is the producer's transactional id.
-	ID string
-	// Joins says that the partition joins the transaction with its first batch. Otherwise the
-	// producer has added it before (KIP-890: Produce v12 and later join).
-	Joins bool
-	// Number is the transaction number if the coordinator has already confirmed the transaction, and 0 if the
-	// coordinator must be asked.
-	Number int64
-}
+type Transaction = state.Transaction
 
 // JoinRequest asks the coordinator of a transactional id whether a partition belongs to the
 // producer's ongoing transaction.
@@ -39,7 +30,7 @@ type JoinRequest struct {
 type joining struct {
 	p *Partition
 	// mu is held while batches of transactions are enqueued, so that none overtakes another. It is
-	// taken before Partition.mu.
+	// taken before the state machine's lock.
 	mu      sync.Mutex
 	waiting map[int64][]*produceProposal // by producer; the coordinator is being asked about the first batch
 }
@@ -47,13 +38,13 @@ type joining struct {
 // enqueue gives a batch of a transaction to the log. If its producer has no open transaction here,
 // the coordinator is asked first.
 func (j *joining) enqueue(r Replica, pr *produceProposal) {
-	id := pr.header.ProducerID
+	id := pr.Header.ProducerID
 	j.mu.Lock()
-	open, ended := j.p.transactionOf(&pr.header)
+	open, ended := j.p.machine.TransactionOf(id, pr.Header.ProducerEpoch)
 	pr.lastEnded = ended
 	before := j.waiting[id]
-	if len(before) == 0 && (pr.txn.Number != 0 || open) {
-		j.p.propose(r, pr)
+	if len(before) == 0 && (pr.Transaction.Number != 0 || open) {
+		j.p.held.propose(r, pr)
 		j.mu.Unlock()
 		return
 	}
@@ -62,7 +53,7 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	}
 	// The batch is copied because the wait may outlast its request. Otherwise the whole request buffer would stay in
 	// memory without counting against a limit.
-	pr.batch = bytes.Clone(pr.batch)
+	pr.Records = bytes.Clone(pr.Records)
 	j.waiting[id] = append(before, pr)
 	j.mu.Unlock()
 	if len(before) == 0 {
@@ -78,20 +69,21 @@ func (j *joining) ask(pr *produceProposal) {
 		return
 	}
 	join(JoinRequest{
-		ID: pr.txn.ID, ProducerID: pr.header.ProducerID, Epoch: pr.header.ProducerEpoch,
-		Topic: j.p.topic, TopicID: j.p.topicID, Partition: j.p.index, Add: pr.txn.Joins,
+		ID: pr.Transaction.ID, ProducerID: pr.Header.ProducerID, Epoch: pr.Header.ProducerEpoch,
+		Topic: j.p.topic, TopicID: j.p.topicID, Partition: j.p.index, Add: pr.Transaction.Joins,
 	}, func(number int64, err error) { j.answered(pr, number, err) })
 }
 
 // answered handles the coordinator's response. It proposes or fails the first waiting batch, together with the
 // following batches of the same transaction.
 func (j *joining) answered(first *produceProposal, number int64, err error) {
-	id := first.header.ProducerID
-	r := j.p.raft()
+	id := first.Header.ProducerID
+	r := j.p.role.Raft()
 	if err == nil && r == nil {
 		err = multiraft.ErrStopped
 	}
-	if _, ended := j.p.transactionOf(&first.header); !first.txn.Joins && first.lastEnded < ended {
+	_, ended := j.p.machine.TransactionOf(id, first.Header.ProducerEpoch)
+	if !first.Transaction.Joins && first.lastEnded < ended {
 		// A transaction of this producer has ended here while the batch waited. A producer adds the partition to a new
 		// transaction only after the previous transaction's markers are written. So the batch belongs to the ended
 		// transaction, and Producer.CheckTransaction must reject it permanently. A retry would wrongly become part of
@@ -99,9 +91,7 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 		number = min(number, ended)
 	}
 	if err != nil {
-		j.p.mu.Lock()
-		j.p.early.refused(&first.header)
-		j.p.mu.Unlock()
+		j.p.machine.Refused(&first.Header)
 	}
 	j.mu.Lock()
 	all := j.waiting[id]
@@ -117,8 +107,8 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	}
 	if err == nil {
 		for _, pr := range same {
-			pr.txn.Number = number
-			j.p.propose(r, pr)
+			pr.Transaction.Number = number
+			j.p.held.propose(r, pr)
 		}
 	}
 	j.mu.Unlock()
@@ -136,17 +126,6 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 // sameTransaction says whether two waiting batches of a producer belong to one transaction. Before
 // transaction version 2, only a marker between them separates two transactions.
 func sameTransaction(a, b *produceProposal) bool {
-	return a.header.ProducerEpoch == b.header.ProducerEpoch && a.txn == b.txn && (a.txn.Joins || a.lastEnded == b.lastEnded)
-}
-
-// transactionOf says whether the producer of a batch has an open transaction here, with the batch's
-// epoch. ended is the number of its last transaction that has ended here, 0 if there is none.
-func (p *Partition) transactionOf(h *record.Header) (open bool, ended int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	q := p.producer(h.ProducerID)
-	if q == nil {
-		return false, 0
-	}
-	return q.InTransaction() && q.Epoch() == h.ProducerEpoch, q.LastEnded()
+	same := a.Header.ProducerEpoch == b.Header.ProducerEpoch && a.Transaction == b.Transaction
+	return same && (a.Transaction.Joins || a.lastEnded == b.lastEnded)
 }

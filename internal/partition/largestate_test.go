@@ -31,7 +31,7 @@ func largeStateCluster(t *testing.T) *cluster {
 		}
 	}
 	c.advance(10 * time.Second)
-	if n := len(c.leader.p.applied.encode()); n < 4<<10 {
+	if n := len(encodedState(c.leader.p)); n < 4<<10 {
 		t.Fatalf("the state has %d bytes", n)
 	}
 	return c

@@ -258,7 +258,7 @@ func TestALostDirectoryFencesOnlyItsReplica(t *testing.T) {
 				t.Fatalf("fenced: %v; the node stops with: %v", f.fenced, f.fatal)
 			}
 			var unusable *store.UnusableError
-			if err := *f.p.fault.Load(); !errors.As(err, &unusable) {
+			if err := f.p.role.Fault(); !errors.As(err, &unusable) {
 				t.Errorf("the node does not replace a replica for this error: %v", err)
 			}
 		})
@@ -335,7 +335,7 @@ func TestADirectoryThatIsLostDuringARepairFencesItsReplica(t *testing.T) {
 	f.lose("")
 	c.drop = nil
 	c.advance(10 * time.Minute)
-	if fenced := f.p.fault.Load() != nil; f.fatal != nil || !fenced {
+	if fenced := f.p.role.Fault() != nil; f.fatal != nil || !fenced {
 		t.Fatalf("fenced: %v; the node stops with: %v", fenced, f.fatal)
 	}
 }

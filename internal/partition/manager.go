@@ -193,8 +193,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		leaving:     make(map[uint64]bool),
 	}
 	m.slots = cfg.Limits.Staging
-	m.stats.producerBytes.Limit = cfg.Limits.ProducerBytes
-	m.stats.producerBytes.Reserve = config.ProducerBudget.Reserve(cfg.Limits.ProducerBytes)
+	m.stats.producers.Bytes.Limit = cfg.Limits.ProducerBytes
+	m.stats.producers.Bytes.Reserve = config.ProducerBudget.Reserve(cfg.Limits.ProducerBytes)
 	m.stats.scheduleBudget.Bytes = cfg.Limits.ScheduleBytes
 	m.stats.scheduleBudget.RetryBytes = cfg.Limits.RetryBytes
 	m.stats.scheduleBudget.Jobs = cfg.Limits.ScheduleJobs
@@ -253,7 +253,7 @@ func Members(part *metadata.Partition) []multiraft.Member {
 
 func (m *Manager) add(id identity) (*Partition, error) {
 	p := &Partition{
-		identity: id, manager: m, applied: newState(),
+		identity: id, manager: m,
 		logger: m.cfg.Logger.With("topic", id.topic, "partition", id.index, "group", id.raftGroup),
 	}
 	p.addParts(filepath.Join(m.cfg.Dir, DirName(id.topic, id.index, id.logID)))
@@ -302,17 +302,21 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 			return errJoin(err, p.Close())
 		}
 	}
+	caching := &cachingPolicy{
+		topic: p.topic, internal: p.internal, configs: m.cfg.Configs, offsets: p.offsets, logger: p.logger,
+	}
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: MembersFor(part, p.self), SM: p,
-		Cacher: p, Campaign: part.Target()[0].ID == p.self, Preferred: part.Target()[0].Node, Ineligible: p.health.Ineligible(),
+		Cacher: caching, Campaign: part.Target()[0].ID == p.self, Preferred: part.Target()[0].Node,
+		Ineligible: p.health.Ineligible(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())
 	}
-	p.replica.Store(&r)
+	p.role.Register(r)
 	p.health.Registered()
-	if fault := p.fault.Load(); fault != nil { // storageFailed ran before there was a replica to fence
-		r.Fence(*fault)
+	if fault := p.role.Fault(); fault != nil { // storageFailed ran before there was a replica to fence
+		r.Fence(fault)
 	}
 	if p.upkeep.dirty.Load() { // a flush before the registration did nothing, and nothing else repeats it
 		m.enqueue(p, taskFlush)
@@ -322,7 +326,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 
 // drop removes a partition from the manager's lists of open replicas.
 func (m *Manager) drop(p *Partition) {
-	m.traffic.leave(p)
+	p.meter.leave()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.openMu.Lock()
@@ -370,7 +374,7 @@ func (m *Manager) stop(raftGroup uint64, closed func(*Partition)) error {
 		return nil
 	}
 	m.drop(p)
-	p.leading.Store(notLeading)
+	p.machine.StopServing()
 	p.wakeAll()
 	left := func() {
 		m.mu.Lock()
@@ -555,7 +559,10 @@ type Producers struct {
 // Producers returns the current statistics.
 func (m *Manager) Producers() Producers {
 	s := &m.stats
-	return Producers{s.producers.Load(), s.producerBytes.Used(), m.cfg.Limits.ProducerBytes, s.forgotten.Load(), s.refused.Load()}
+	return Producers{
+		Known: s.producers.Known.Load(), Bytes: s.producers.Bytes.Used(), Limit: m.cfg.Limits.ProducerBytes,
+		Forgotten: s.producers.Forgotten.Load(), Refused: s.refused.Load(),
+	}
 }
 
 // refusedProducer counts a batch that was refused because there is no memory for its producer, and
@@ -576,6 +583,14 @@ func (m *Manager) refusedProducer(p *Partition) {
 const refusalNotice = 5 * time.Minute
 
 func (m *Manager) topicConfig(topic string) TopicConfig { return m.cfg.Configs(topic) }
+
+// segmentsOf returns a function for the present configuration of a topic's segments.
+func (m *Manager) segmentsOf(topic string) func() segment.Config {
+	return func() segment.Config { return m.topicConfig(topic).Segment }
+}
+
+// freeReserve frees the disk space that is kept in reserve, and says whether there was any.
+func (m *Manager) freeReserve() bool { return m.cfg.FreeReserve != nil && m.cfg.FreeReserve() }
 
 func (m *Manager) writable(internal bool) error {
 	if m.cfg.Writable == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/migrate"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
@@ -44,13 +45,13 @@ func (m *migrations) begin(tell func(active bool)) (end func()) {
 // storedManifest returns the manifest of a replica that has run before. It first migrates the directory of an earlier
 // release, which reads all of its records. numbers lists the generations on disk.
 func (p *Partition) storedManifest(
-	cp wal.Checkpoint, st *state, part *metadata.Partition, numbers []uint64,
+	cp wal.Checkpoint, st *state.State, part *metadata.Partition, numbers []uint64,
 ) (*manifest.Manifest, error) {
 	fsys := p.manager.cfg.FS
 	if len(cp.Local) > 0 {
 		m, err := manifest.Decode(cp.Local)
 		if err != nil {
-			return nil, p.unusable(st.end, err.Error())
+			return nil, p.unusable(st.End, err.Error())
 		}
 		if !migrate.Needed(m) {
 			return m, nil
@@ -65,12 +66,12 @@ func (p *Partition) storedManifest(
 	}
 
 	defer p.manager.migrations.begin(p.manager.cfg.Migrating)()
-	at := migrate.Checkpoint(st.summary(len(cp.State) == 0))
+	at := migrate.Checkpoint(summaryOf(st, len(cp.State) == 0))
 	number, copied, err := migrate.Generation(at, p.self, numbers)
 	if err != nil {
-		return nil, p.unusable(st.end, err.Error())
+		return nil, p.unusable(st.End, err.Error())
 	}
-	plan, err := migrate.Read(fsys, p.store.Path(number), p.store.Empty(number, st.start), st.end, copied)
+	plan, err := migrate.Read(fsys, p.store.Path(number), p.store.Empty(number, st.Start), st.End, copied)
 	if err != nil {
 		return nil, p.migrationError(err)
 	}

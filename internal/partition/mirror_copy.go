@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -56,8 +57,8 @@ func (c *Copy) Add(h record.Header, b []byte) error {
 		return c.mark(m, h.BaseOffset, h.MaxTimestamp)
 	}
 	begins := h.IsTransactional() && open < 0
-	if begins && len(c.open) >= maxOpenTransactions {
-		return fmt.Errorf("more than %d transactions are open", maxOpenTransactions)
+	if begins && len(c.open) >= state.MaxOpenTransactions {
+		return fmt.Errorf("more than %d transactions are open", state.MaxOpenTransactions)
 	}
 	err := c.put(h.BaseOffset, h.LastOffset()+1, b)
 	if err == nil && begins {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/batchgen"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -327,7 +328,7 @@ func (r *modelRun) checkLog() {
 	var order []string
 	for i := range r.c.log {
 		data := r.c.log[i].Data
-		if len(data) == 0 || isCommand(data) {
+		if len(data) == 0 || state.IsCommand(data) {
 			continue
 		}
 		log = append(log, data...)

@@ -4,14 +4,15 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/partition/reader"
+	"github.com/chronik-go/chronik/internal/partition/state"
 )
 
 // Kafka's special timestamps of ListOffsets.
 const (
 	TimestampLatest                = -1
 	TimestampEarliest              = -2
-	TimestampMax                   = -3
+	TimestampMax                   = reader.TimestampMax // -3
 	TimestampEarliestLocal         = -4
 	TimestampLatestTiered          = -5
 	TimestampEarliestPendingUpload = -6 // earliest pending upload (KIP-1023)
@@ -24,7 +25,7 @@ const (
 // that this replica leads (ReadIndex; docs/internals/raft.md, rule 17). Errors: those of Fetch, and
 // ErrUnsupportedTimestamp.
 func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLeaderEpoch int32, committed bool) (offset, ts int64, epoch int32, err error) {
-	if err := p.mayRead(currentLeaderEpoch, false); err != nil {
+	if err := p.reader.MayRead(currentLeaderEpoch, false); err != nil {
 		return noOffset, noTimestamp, noEpoch, err
 	}
 
@@ -64,28 +65,6 @@ func (p *Partition) offsetForTime(ctx context.Context, timestamp int64, committe
 	return p.tier.findTime(ctx, timestamp, committed)
 }
 
-// findTime searches the local records for the first one at or after a timestamp, or with
-// TimestampMax for the one with the largest timestamp. All results are -1 if there is none.
-func (p *Partition) findTime(timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
-	hw := p.Readable(committed)
-	var found segment.Found
-	err = p.store.With(func(l *segment.Log) (err error) {
-		if timestamp == TimestampMax {
-			found, err = l.MaxTimestamp(hw)
-		} else {
-			found, err = l.OffsetForTimestamp(timestamp, hw)
-		}
-		return err
-	})
-	if err != nil {
-		return noOffset, noTimestamp, noEpoch, p.readError(noOffset, hw, err)
-	}
-	return found.Offset, found.Timestamp, found.Epoch, nil
-}
-
-// toHighWatermark is the offset with which DeleteRecords deletes all records.
-const toHighWatermark = -1
-
 // DeleteRecords moves the log start to offset, or to the high watermark if that is -1, with an entry in the raft log.
 // Files are removed later. done is called with the resulting log start offset. That is above offset if the log already
 // started later. Errors: *OffsetOutOfRangeError if offset is above the high watermark, ErrPolicy if the topic's
@@ -95,8 +74,8 @@ func (p *Partition) DeleteRecords(offset int64, done func(low int64, err error))
 		done(noOffset, ErrPolicy)
 		return
 	}
-	if offset < 0 && offset != toHighWatermark {
-		done(noOffset, &OffsetOutOfRangeError{Offset: offset, Start: p.logStart.Load(), End: p.highWatermark.Load()})
+	if offset < 0 && offset != state.ToHighWatermark {
+		done(noOffset, &OffsetOutOfRangeError{Offset: offset, Start: p.LogStart(), End: p.HighWatermark()})
 		return
 	}
 
@@ -105,7 +84,7 @@ func (p *Partition) DeleteRecords(offset int64, done func(low int64, err error))
 			done(noOffset, err)
 			return
 		}
-		done(p.logStart.Load(), nil)
+		done(p.offsets.LogStart(), nil)
 	}
-	p.submit(&commandProposal{p: p, kind: commandLogStart, arg: offset, done: respond})
+	p.submit(&state.CommandProposal{Kind: state.CommandLogStart, Arg: offset, Respond: respond})
 }

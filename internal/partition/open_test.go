@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/migrate"
 )
 
@@ -117,12 +118,12 @@ func TestMissingFirstSegment(t *testing.T) {
 }
 
 func TestChooseGeneration(t *testing.T) {
-	own := func(gen uint64, start, end int64) state {
-		return state{replica: 1, generation: gen, index: 50, start: start, end: end}
+	own := func(gen uint64, start, end int64) state.State {
+		return state.State{Replica: 1, Generation: gen, Index: 50, Start: start, End: end}
 	}
-	foreign := func(end int64) state { return state{replica: 2, generation: 3, index: 50, end: end} }
+	foreign := func(end int64) state.State { return state.State{Replica: 2, Generation: 3, Index: 50, End: end} }
 	for _, x := range []struct {
-		st    state
+		st    state.State
 		fresh bool
 		gens  []uint64
 		want  int64 // -1: damage
@@ -138,14 +139,14 @@ func TestChooseGeneration(t *testing.T) {
 		{foreign(9), false, []uint64{60}, -1},
 		{foreign(9), false, nil, -1},
 		{foreign(0), false, nil, 0},
-		{state{replica: 2, generation: 3, index: 50, start: 9, end: 9}, false, nil, 0},
-		{state{replica: 2, generation: 50, index: 50, end: 9}, false, []uint64{50}, 50}, // a copy of a copy
+		{state.State{Replica: 2, Generation: 3, Index: 50, Start: 9, End: 9}, false, nil, 0},
+		{state.State{Replica: 2, Generation: 50, Index: 50, End: 9}, false, []uint64{50}, 50}, // a copy of a copy
 		{foreign(9), false, []uint64{7, 8}, -1},
-		{state{}, true, nil, 0},
-		{state{}, true, []uint64{0, 60}, 0},
-		{state{}, true, []uint64{60}, -1},
+		{state.State{}, true, nil, 0},
+		{state.State{}, true, []uint64{0, 60}, 0},
+		{state.State{}, true, []uint64{60}, -1},
 	} {
-		s := Summary{New: x.fresh, Writer: x.st.replica, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
+		s := Summary{New: x.fresh, Writer: x.st.Replica, Generation: x.st.Generation, Index: x.st.Index, Start: x.st.Start, End: x.st.End}
 		gen, _, err := migrate.Generation(migrate.Checkpoint(s), 1, x.gens)
 		if (err != nil) != (x.want < 0) || err == nil && int64(gen) != x.want {
 			t.Errorf("%+v of %v: %d, %v; want %d", x.st, x.gens, gen, err, x.want)

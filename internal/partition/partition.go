@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/partition/producers"
+	"github.com/chronik-go/chronik/internal/partition/role"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/storage/extent"
-	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
@@ -23,44 +22,13 @@ const (
 	noOffset    = -1
 	noEpoch     = -1
 	noTimestamp = -1
-	noNode      = -1
-	noProducer  = -1
 )
 
-// notLeading takes the place of a term while this replica does not serve as the leader. Raft's terms begin at 1.
-const notLeading uint64 = 0
+// notLeading takes the place of a term while this replica does not serve as the leader.
+const notLeading = state.NotLeading
 
-// Replica is a partition's interface to its member in the Raft group: *multiraft.Replica, or a
-// simulator's.
-type Replica interface {
-	// Enqueue offers a proposal; see multiraft.Replica.Enqueue.
-	Enqueue(p multiraft.Proposal)
-	// ReadIndex calls done with nil once everything committed before the call is applied here.
-	ReadIndex(done func(error))
-	// RequestCommit asks the leader for the commit index; see multiraft.Replica.RequestCommit.
-	RequestCommit()
-	// Status returns the replica's published state.
-	Status() multiraft.Status
-	// CheckpointLocal gives the log a state whose records are durable, and the manifest of their
-	// files. done, if set, is called once the checkpoint is durable too.
-	CheckpointLocal(index, term uint64, state, local []byte, done func(error))
-	// SetIneligible sets whether the replica is ineligible to lead; see
-	// multiraft.Replica.SetIneligible.
-	SetIneligible(ineligible bool)
-	// StepDown ends a corrupt replica's leadership; see multiraft.Replica.StepDown.
-	StepDown()
-	// Fence takes the replica out of its Raft group; see multiraft.Replica.Fence.
-	Fence(err error)
-	// Peers returns the Raft group's other replicas.
-	Peers() []multiraft.Peer
-	// ID returns this replica's id.
-	ID() uint64
-	// MemberIDs returns the replicas in Raft's own configuration. Peers follows the metadata.
-	MemberIDs() []uint64
-	// Placed returns where the write-ahead log has the data of an entry in an extent; see
-	// wal.Group.
-	Placed(index uint64) extent.Location
-}
+// Replica is a partition's interface to its member in the Raft group.
+type Replica = role.Replica
 
 // Partition is this node's replica of a topic partition. To raft it is a state machine
 // (multiraft.StateMachine); the broker produces to it and fetches from it. Its exported methods are
@@ -69,73 +37,20 @@ type Partition struct {
 	identity
 	manager *Manager
 	logger  *slog.Logger
-	replica atomic.Pointer[Replica] // nil until it is registered
 
 	parts
 	upkeep upkeep // flushing, checkpoints and retention
 	// watchers is allocated apart, so that an abandoned fetch session does not keep a closed partition in memory.
 	watchers *Watchers
 
-	// leading is the term in which this replica leads and serves clients, or notLeading. Only LeaderReady stores a
-	// term, with mu held, once all entries of earlier terms are applied. A network-partitioned replica keeps its term
-	// for a while after another has been elected: see Confirm.
-	leading atomic.Uint64
-
-	// The next four offsets are derived from the applied state, so that a fetch needs no lock to read them. Each is
-	// atomic on its own. Apply stores them in the order in which they are declared, and a reader that needs several
-	// loads them in the opposite order.
-
-	// lastAbort is the offset after the last marker of an aborted transaction, or 0. A read_committed fetch at or above
-	// it need not look for aborted transactions. Only publish stores it.
-	lastAbort atomic.Int64
-	// highWatermark is the offset after the last record that is committed and applied here. Clients read below it
-	// only. It never decreases: Install rejects a snapshot that ends below it. Only publish stores it.
-	//
-	// Invariant: highWatermark == applied.end whenever mu is free.
-	// Invariant: highWatermark <= the end offset of the segments, because batches are appended first.
-	highWatermark atomic.Int64
-	// lastStable is the last stable offset: the first offset of the oldest open transaction, or the high watermark if
-	// none is open. It is raised to applied.start if that offset was deleted. Only publish stores it.
-	//
-	// Invariant: applied.start <= lastStable <= highWatermark whenever mu is free.
-	lastStable atomic.Int64
-	// logStart is the first offset that clients may read, from the segments or from object storage. It is stored
-	// without mu, and equals applied.start with two exceptions:
-	//
-	//  1. It lags while an entry or a snapshot that moves the log start is being applied.
-	//  2. After a restart or a snapshot it may be ahead, because the files may be newer than the state (see adopt).
-	//     Later entries close the gap: either applied.start advances, or an object list shows that the records are in
-	//     object storage, and logStart goes back (Tier.applyList).
-	//
-	// Invariant: logStart <= highWatermark.
-	logStart atomic.Int64
+	machine *state.Machine // the applied state, the entries in flight, and the leader's term
+	offsets *state.Offsets // those of machine
+	role    *role.Role     // whether the replica serves, and its member in the Raft group
 
 	inFlightBytes atomic.Int64 // between Produce and done
 	held          heldBatches
-	fault         atomic.Pointer[error] // why the replica is fenced; the first error stays
-	filling       segment.Filling       // tracks how full the newest extent is; only the write-ahead log's writer uses it
-	closed        atomic.Bool
-	written       atomic.Int64 // bytes of record batches applied since it was opened
-
-	// mu guards the next five fields. It is never held over I/O, so that the raft shard never waits for a disk.
-	mu sync.Mutex
-	// applied is the replicated state as of the entry applied.index. The applier alone changes its offsets, and reads
-	// them without mu.
-	//
-	// Invariant: 0 <= applied.start <= applied.end.
-	applied state
-	// overlay has the effects of the batches that this leader has prepared, and not applied yet. Those batches have the
-	// offsets [applied.end, overlay.end).
-	overlay  overlay
-	early    earlyBatches // rejected first batches of unknown producers, from this replica's last term as leader
-	lostTerm uint64       // the last term in which this replica lost the leadership; it never decreases
-	aging    aging        // finds the idempotent producers that have expired
-
-	// These describe the batches of the entry that is being applied. Only the applier uses them.
-	entryHeaders []record.Header
-	entryMarkers []record.Marker // one for each batch that ends a transaction
-	// lastSegment is where the log's last segment began after the latest append. Only the applier uses it.
-	lastSegment int64
+	filling       segment.Filling // tracks how full the newest extent is; only the write-ahead log's writer uses it
+	written       atomic.Int64    // bytes of record batches applied since it was opened
 
 	joining   joining
 	scheduled scheduled
@@ -167,39 +82,35 @@ func (p *Partition) Group() uint64 { return p.raftGroup }
 func (p *Partition) ReplicaID() uint64 { return p.self }
 
 // Status returns the Raft group's view from here.
-func (p *Partition) Status() multiraft.Status {
-	if r := p.raft(); r != nil {
-		return r.Status()
-	}
-	return multiraft.Status{LeaderNode: noNode}
-}
+func (p *Partition) Status() multiraft.Status { return p.role.Status() }
 
 // HighWatermark returns the end offset of the records committed and applied here. It never
 // decreases.
-func (p *Partition) HighWatermark() int64 { return p.highWatermark.Load() }
+func (p *Partition) HighWatermark() int64 { return p.offsets.HighWatermark() }
 
 // LastStable returns the offset up to which the outcome of all transactions is known here. It never
 // decreases.
-func (p *Partition) LastStable() int64 { return p.lastStable.Load() }
+func (p *Partition) LastStable() int64 { return p.offsets.LastStable() }
 
 // Written returns how many bytes of record batches were applied here since the partition was
 // opened.
 func (p *Partition) Written() int64 { return p.written.Load() }
 
 // LogStart returns the offset of the first record that may be read.
-func (p *Partition) LogStart() int64 { return p.logStart.Load() }
+func (p *Partition) LogStart() int64 { return p.offsets.LogStart() }
 
 // LastSequence returns the last applied sequence of an idempotent producer, and its epoch. ok is
 // false if the partition does not know the producer.
 func (p *Partition) LastSequence(producer int64) (epoch int16, sequence int32, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	known := p.applied.producers.Get(producer)
-	if known == nil || known.LastSequence() < 0 {
-		return 0, 0, false
-	}
-	return known.Epoch(), known.LastSequence(), true
+	p.machine.ReadProducers(func(t *producers.Table) {
+		known := t.Get(producer)
+		ok = known != nil && known.LastSequence() >= 0
+		if ok {
+			epoch = known.Epoch()
+			sequence = known.LastSequence()
+		}
+	})
+	return epoch, sequence, ok
 }
 
 // ProducerState is a partition's state of an idempotent producer.
@@ -207,29 +118,24 @@ type ProducerState = producers.Summary
 
 // ProducerCount returns how many idempotent producers the partition knows. Some of them may have
 // expired a short time ago.
-func (p *Partition) ProducerCount() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.applied.producers.Len()
+func (p *Partition) ProducerCount() (n int) {
+	p.machine.ReadProducers(func(t *producers.Table) { n = t.Len() })
+	return n
 }
 
 // Producers lists the idempotent producers known, by ascending id.
-func (p *Partition) Producers() []ProducerState {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	all := make([]ProducerState, 0, p.applied.producers.Len())
-	p.applied.producers.Each(func(q *producers.Producer) { all = append(all, q.Summary()) })
+func (p *Partition) Producers() (all []ProducerState) {
+	p.machine.ReadProducers(func(t *producers.Table) {
+		all = make([]ProducerState, 0, t.Len())
+		t.Each(func(q *producers.Producer) { all = append(all, q.Summary()) })
+	})
 	slices.SortFunc(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
 // EndOffset returns the offset that the next record would get if this replica leads, else the high
 // watermark.
-func (p *Partition) EndOffset() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.proposedEnd()
-}
+func (p *Partition) EndOffset() int64 { return p.machine.EndOffset() }
 
 // Size returns the bytes of record batches on disk, or those of a full copy that is being fetched
 // if they are more. So the size of a new replica shows how far it has come.
@@ -243,32 +149,14 @@ func (p *Partition) Size() int64 {
 	return max(g.Size(), copied)
 }
 
-func (p *Partition) raft() Replica {
-	if r := p.replica.Load(); r != nil {
-		return *r
-	}
-	return nil
-}
-
-// proposedEnd is the end offset including the prepared batches. mu is held.
-func (p *Partition) proposedEnd() int64 {
-	if p.overlay.term != notLeading && p.overlay.end > p.applied.end {
-		return p.overlay.end
-	}
-	return p.applied.end
-}
-
 // Close implements multiraft.StateMachine. It waits for background work on the partition's files.
 func (p *Partition) Close() error {
-	alreadyClosed := p.closed.Swap(true)
-	if alreadyClosed {
+	wasOpen := p.role.Close()
+	if !wasOpen {
 		return nil
 	}
 
-	p.leading.Store(notLeading)
-	p.mu.Lock()
-	p.aging.count()
-	p.mu.Unlock()
+	p.machine.Close()
 	p.ReleaseDelayed()
 	p.wakeAll()
 
@@ -293,12 +181,12 @@ func (p *Partition) storageFailed(op string, err error) error {
 		return err
 	}
 
-	unusable := &store.UnusableError{Dir: damaged.File, Offset: p.highWatermark.Load(), Reason: damaged.Reason}
+	unusable := &store.UnusableError{Dir: damaged.File, Offset: p.offsets.HighWatermark(), Reason: damaged.Reason}
 	err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, unusable, err)
-	p.fault.CompareAndSwap(nil, &err)
+	p.role.Fail(err)
 	p.watchers.Notify(UrgentChange)
 	p.logger.Error("fencing this replica: its files are corrupt or missing", "error", err)
-	if r := p.raft(); r != nil {
+	if r := p.role.Raft(); r != nil {
 		r.Fence(err) // A leader refuses writes from now on, so no Apply would tell Raft.
 	}
 	return err

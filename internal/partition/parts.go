@@ -5,31 +5,38 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/partition/appender"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/partition/reader"
+	"github.com/chronik-go/chronik/internal/partition/role"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// parts are the components to which a partition delegates work, most of them in subpackages. Each of these packages
-// declares an interface to the partition: integrityEnv and catchupEnv implement them.
+// parts are the components to which a partition delegates work, most of them in subpackages. Packages integrity and
+// catchup declare an interface to the partition, which integrityEnv and catchupEnv implement.
 type parts struct {
 	io       *iosched.Owner                // schedules the I/O of the files
 	store    *store.Store                  // the files
+	appender *appender.Appender            // writes committed batches to the files
+	reader   *reader.Reader                // reads them for clients
 	health   *integrity.Health             // the known corruption
 	repairer *integrity.Repairer           // fetches damaged records again
 	checker  *integrity.ConsistencyChecker // compares the replicas
 	server   *catchup.Server               // sends records to replicas that lack them
 	stager   *catchup.Stager               // fetches the records that a snapshot describes
 
-	traffic atomic.Pointer[topicCounters] // the topic's counters in the manager; nil until clients write or read
-	opened  atomic.Bool
-	shares  Shares
-	tier    Tier
-	mirror  Mirror
+	meter  trafficMeter
+	opened atomic.Bool
+	shares Shares
+	tier   Tier
+	mirror Mirror
 }
 
 // Opened reports whether the replica's files were opened, and its state was restored. Until then
@@ -63,7 +70,26 @@ func (p *Partition) addParts(dir string) {
 	}
 	p.server = catchup.NewServer(catchupConfig)
 	p.stager = catchup.NewStager(catchupConfig)
-	p.upkeep.p, p.aging.p = p, p
+
+	p.machine = state.New(state.Config{
+		Group: p.raftGroup, Clock: cfg.Clock, Logger: p.logger, ActiveProducers: cfg.Limits.ActiveProducers,
+		Totals: &p.manager.stats.producers, Account: budget.AccountOf(p.topic), Applied: p.checker.NoteApplied,
+	})
+	p.offsets = p.machine.Offsets()
+	p.role = role.New(p.raftGroup, p.machine)
+	p.appender = appender.New(appender.Config{
+		Store: p.store, Logger: p.logger, Segments: p.manager.segmentsOf(p.topic), Placed: p.role.Placed,
+		FreeReserve: p.manager.freeReserve,
+	})
+	p.reader = reader.New(reader.Config{
+		Machine: p.machine, Role: p.role, Store: p.store, Health: p.health, Cleaned: &p.checker.Cleaned,
+		Logger: p.logger,
+	})
+
+	p.shares.applied = p.machine.ShareView()
+	p.meter = trafficMeter{node: &p.manager.traffic, topic: p.topic}
+	p.held = heldBatches{holder: cfg.Remote, raftGroup: p.raftGroup}
+	p.upkeep.p = p
 	p.joining.p, p.shares.p, p.tier.p, p.mirror.p = p, p, p, p
 	p.watchers = new(Watchers)
 }
@@ -123,26 +149,20 @@ func (e integrityEnv) Copying() bool { return e.stager.Busy() }
 
 func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses.Load() > 0 }
 
-func (e integrityEnv) Fenced() bool { return e.fault.Load() != nil }
+func (e integrityEnv) Fenced() bool { return e.role.Fault() != nil }
 
 func (e integrityEnv) SavedIndex() uint64 { return uint64(e.upkeep.savedIndex.Load()) }
 
 func (e integrityEnv) SaveDurably() { e.upkeep.saveDurably() }
 
 func (e integrityEnv) Raft() integrity.Replica {
-	if r := e.raft(); r != nil {
+	if r := e.role.Raft(); r != nil {
 		return r
 	}
 	return nil
 }
 
-func (e integrityEnv) Applied(f func(at *integrity.Point)) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	at := e.applied.point()
-	f(&at)
-	e.applied.checksum, e.applied.origin = at.Sum, at.Origin
-}
+func (e integrityEnv) Applied(f func(at *integrity.Point)) { e.machine.UpdateChecksum(f) }
 
 func (e integrityEnv) MarkDirty() { e.manager.markDirty(e.Partition, 0) }
 func (e integrityEnv) WakeAll()   { e.wakeAll() }

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // ProduceResult is the outcome of a Produce.
@@ -25,64 +25,41 @@ type ProduceResult struct {
 
 // produceProposal is a batch on its way into the log.
 type produceProposal struct {
-	partition      *Partition
-	batch          []byte
-	header         record.Header
-	usesAppendTime bool   // the topic had LogAppendTime when the batch came
-	term           uint64 // the only term in which it may be proposed, or AnyTerm
-	txn            Transaction
-	lastEnded      int64         // the number of the producer's last ended transaction when the batch arrived
-	refused        bool          // the batch was rejected before it was proposed
-	faults         []RecordError // of its ValidationResult
-	done           func(ProduceResult)
+	state.Batch
+	partition *Partition
+	lastEnded int64 // the number of the producer's last ended transaction when the batch arrived
+	refused   bool  // the batch was rejected before it was proposed
+	done      func(ProduceResult)
 
 	delay    Delay
 	proposed func() // WriteRequest.Proposed
 	wasHeld  bool   // the batch was offered to the Holder
-
-	// Partition.mu guards the rest, until the proposal is finished.
-	base       int64 // the base offset; noOffset until Prepare has assigned it, or found the original of a retry
-	appendTime int64 // in ms, or noTimestamp
-	finished   bool  // Done was called, with err
-	err        error
-	joined     []*produceProposal // retries that came before this batch was applied, and share its outcome
 }
-
-// Size implements multiraft.Proposal.
-func (pr *produceProposal) Size() int { return len(pr.batch) }
 
 // Done implements multiraft.Proposal.
 func (pr *produceProposal) Done(err error) {
-	pr.partition.mu.Lock()
-	pr.finished = true
-	pr.err = err
-	joined := pr.joined
-	pr.joined = nil
-	pr.partition.mu.Unlock()
-
+	retries := pr.partition.machine.Finish(&pr.Batch, err)
 	pr.finish(err)
-	for _, retry := range joined {
-		retry.base = pr.base
-		retry.appendTime = pr.appendTime
-		retry.finish(err)
+	for _, retry := range retries {
+		retry.(*produceProposal).finish(err)
 	}
 }
 
 // finish releases the bytes that reserve has counted, and answers.
 func (pr *produceProposal) finish(err error) {
 	p := pr.partition
-	p.unreserve(int64(len(pr.batch)))
+	p.unreserve(int64(len(pr.Records)))
 	if pr.done == nil {
 		return
 	}
 
-	res := ProduceResult{BaseOffset: noOffset, AppendTime: noTimestamp, LogStart: p.logStart.Load(), Err: err}
+	res := ProduceResult{BaseOffset: noOffset, AppendTime: noTimestamp, LogStart: p.offsets.LogStart(), Err: err}
 	if pr.refused {
 		res.LogStart = noOffset // as in Kafka
 	}
 	if err == nil {
-		res.BaseOffset = pr.base
-		res.AppendTime = pr.appendTime
+		res.BaseOffset = pr.Base
+		res.AppendTime = pr.AppendTime
 	}
 	pr.done(res)
 }
@@ -101,7 +78,7 @@ const (
 )
 
 // AnyTerm is the WriteRequest.Term of a batch that may be written in any term.
-const AnyTerm uint64 = 0
+const AnyTerm = state.AnyTerm
 
 // WriteRequest asks a partition to append one batch.
 type WriteRequest struct {
@@ -139,14 +116,14 @@ func (p *Partition) Write(req WriteRequest, done func(ProduceResult)) {
 
 	res := ProduceResult{BaseOffset: noOffset, AppendTime: noTimestamp, LogStart: noOffset, Err: err}
 	if _, aboutRecords := errors.AsType[*RecordErrors](err); aboutRecords {
-		res.LogStart = p.logStart.Load() // As in Kafka, only these errors come with the log start offset.
+		res.LogStart = p.offsets.LogStart() // As in Kafka, only these errors come with the log start offset.
 	}
 	done(res)
 }
 
 // enqueueBatch does the work of Write. If it returns an error, it never calls done.
 func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) error {
-	r, err := p.leaderReplica()
+	r, err := p.role.Leader()
 	if err != nil {
 		return err
 	}
@@ -158,7 +135,7 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 	}
 
 	cfg := p.manager.topicConfig(p.topic)
-	batch, header, err := p.admit(req.Records, &cfg, req.Transaction, req.Validation.Surveyed)
+	batch, header, err := p.manager.admit(req.Records, &cfg, req.Transaction, req.Validation.Surveyed)
 	if err != nil {
 		return err
 	}
@@ -169,23 +146,23 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 
 	pr := &produceProposal{
 		partition:      p,
-		batch:          batch,
-		header:         header,
-		usesAppendTime: cfg.TimestampType == LogAppendTime,
-		term:           req.Term,
-		faults:         req.Validation.Faults,
 		done:           done,
 		delay:          req.Delay,
 		proposed:       req.Proposed,
-		base:           noOffset,
-		appendTime:     noTimestamp,
+		Records:        batch,
+		Header:         header,
+		UsesAppendTime: cfg.TimestampType == LogAppendTime,
+		Term:           req.Term,
+	}
+	if faults := req.Validation.Faults; len(faults) > 0 {
+		pr.Refusal = &RecordErrors{Err: ErrInvalidRecord, Records: faults}
 	}
 	if req.Transaction == nil {
-		p.propose(r, pr)
+		p.held.propose(r, pr)
 		return nil
 	}
 
-	pr.txn = *req.Transaction
+	pr.Transaction = *req.Transaction
 	p.joining.enqueue(r, pr)
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -127,13 +128,13 @@ func TestSequenceRules(t *testing.T) {
 			step(batchSpec{producer: 1, epoch: 2, seq: 5}, 0, ErrOutOfOrderSequence)    // a new epoch begins at 0
 			step(batchSpec{producer: 1, epoch: 2, seq: 0}, 15, nil)
 			step(batchSpec{producer: 1, epoch: 1, seq: 55}, 0, ErrInvalidProducerEpoch)
-			wraps := c.leader.p.pending(2, 0, 15, &preparedEntry{}) // its last batch ended just below the largest sequence
-			wraps.Write(&record.Header{BaseOffset: -1, LastOffsetDelta: math.MaxInt32 - 2})
+			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 0, ErrEarlyBatch)
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil) // max-1, max, 0, 1
 			step(batchSpec{producer: 2, seq: 2}, 20, nil)
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil)
-			c.leader.p.pending(3, 0, 20, &preparedEntry{}).Write(&record.Header{BaseOffset: -1, LastOffsetDelta: math.MaxInt32})
-			step(batchSpec{producer: 3, seq: 0}, 21, nil) // between two batches
+			step(batchSpec{producer: 3, seq: math.MaxInt32}, 0, ErrEarlyBatch)
+			step(batchSpec{producer: 3, seq: math.MaxInt32}, 21, nil)
+			step(batchSpec{producer: 3, seq: 0}, 22, nil) // between two batches
 		})
 	}
 }
@@ -182,38 +183,26 @@ func TestJoinedRetrySharesTheFateOfItsOriginal(t *testing.T) {
 	c.agree()
 }
 
-func TestAbortRestoresTheOverlayExactly(t *testing.T) {
+func TestAbortedBatchesAreProposedAgainWithoutAGap(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	c.send(batchSpec{producer: 1, records: 2})
 	c.send(batchSpec{producer: 2})
 	c.propose(false)
 	p := c.leader.p
-	show := func() string {
-		s := fmt.Sprintf("%d %d %d;", p.overlay.term, p.overlay.end, len(p.overlay.inFlight))
-		for id := range int64(10) {
-			if q := p.overlay.producers[id]; q != nil {
-				s += fmt.Sprintf("%+v;", *q)
-			}
-		}
-		return s + fmt.Sprint(len(p.overlay.owners))
-	}
-	before := show()
+	before := p.EndOffset()
 	queue := []*result{
 		c.send(batchSpec{producer: 1, seq: 2}), c.send(batchSpec{producer: 1, seq: 3, records: 4}),
 		c.send(batchSpec{producer: 3}), c.send(batchSpec{}),
 	}
 	data, bound, taken := p.Prepare(c.term, c.leader.queue, 1<<20)
-	if len(data) == 0 || len(bound) != 4 || taken != 4 || show() == before {
+	if len(data) == 0 || len(bound) != 4 || taken != 4 || p.EndOffset() == before {
 		t.Fatal("nothing was prepared")
 	}
 	p.Abort()
-	if got := show(); got != before {
-		t.Fatalf("after Abort\n%s\nwant\n%s", got, before)
-	}
 	p.Abort() // once more changes nothing
-	if got := show(); got != before {
-		t.Fatal("a second Abort changed something")
+	if got := p.EndOffset(); got != before {
+		t.Fatalf("the end offset is %d after Abort, want %d", got, before)
 	}
 	c.flow()
 	for i, want := range []int64{3, 4, 8, 9} {
@@ -234,8 +223,8 @@ func TestAbortAfterEarlierEntriesWereApplied(t *testing.T) {
 	c.commit()
 	c.leader.apply()
 	p.Abort()
-	if len(p.overlay.producers)+len(p.overlay.owners)+len(p.overlay.inFlight) != 0 || p.overlay.end != 1 {
-		t.Fatalf("overlay %+v", p.overlay)
+	if end := p.EndOffset(); end != 1 {
+		t.Fatalf("end offset %d", end)
 	}
 	c.leader.queue = bound
 	c.flow()
@@ -474,7 +463,7 @@ func TestUnknownProposalIsRefused(t *testing.T) {
 	var got error
 	c.leader.queue = append(c.leader.queue, &multiraft.RawProposal{Data: []byte("x"), OnDone: func(err error) { got = err }})
 	c.flow()
-	if !errors.Is(got, errProposal) {
+	if !errors.Is(got, state.ErrProposal) {
 		t.Fatalf("got %v", got)
 	}
 }

@@ -6,10 +6,7 @@ import "github.com/chronik-go/chronik/internal/base/budget"
 func (m *Manager) LargestProducerHolder() (largest budget.Holder) {
 	byTopic := map[string]int64{}
 	for _, p := range m.Partitions() {
-		p.mu.Lock()
-		byTopic[p.topic] += p.aging.counted.bytes
-		p.mu.Unlock()
-
+		byTopic[p.topic] += p.machine.ProducerBytes()
 		if bytes := byTopic[p.topic]; bytes > largest.Size {
 			largest = budget.Holder{Name: p.topic, Items: 1, Size: bytes}
 		}

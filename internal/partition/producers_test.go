@@ -248,7 +248,7 @@ func TestExpiredProducersLeaveTheMemoryAfterARestart(t *testing.T) {
 	c.elect(0, false)
 	c.produceFromMany(100)
 	nd := c.nodes[0]
-	for nd.p.applied.producers.ExpiredIndex() == 0 {
+	for producersOf(nd.p).ExpiredIndex() == 0 {
 		c.advance(time.Minute)
 		c.propose(false)
 		c.commit()

@@ -120,11 +120,11 @@ func TestASearchThatDecidesNothingPauses(t *testing.T) {
 		}
 		return n
 	}
-	c.nodes[1].p.applied.checksum++
+	c.nodes[1].p.machine.UpdateChecksum(func(at *integrity.Point) { at.Sum++ })
 	if n := searches(50); n < 2 || n > 8 {
 		t.Errorf("%d searches in 50 rounds", n)
 	}
-	c.nodes[1].p.applied.checksum++
+	c.nodes[1].p.machine.UpdateChecksum(func(at *integrity.Point) { at.Sum++ })
 	if searches(2) == 0 {
 		t.Error("no search for a new difference")
 	}

@@ -18,7 +18,7 @@ func (p *Partition) noteFollowerFetch() {
 	first := p.Unread()
 	p.upkeep.polls.note()
 
-	if r := p.raft(); first && r != nil {
+	if r := p.role.Raft(); first && r != nil {
 		r.RequestCommit()
 	}
 }

@@ -218,7 +218,7 @@ func (c *realCluster) tryLeader(i int) (*realNode, *Partition) {
 		if !n.up.Load() {
 			continue
 		}
-		if p, ok := n.m.Load().Lookup("r", int32(i)); ok && p.leading.Load() != notLeading {
+		if p, ok := n.m.Load().Lookup("r", int32(i)); ok && p.machine.Leading() != notLeading {
 			return n, p
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -209,9 +210,9 @@ func TestEverythingAtOnceOnRunningParts(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		for i := range parts {
-			st, err := decodeState(n.log.Group(c.firstG + uint64(i)).Checkpoint().State)
-			if want := ends[[2]int{n.id, i}]; err != nil || st.end != want.end || st.start != want.start {
-				t.Errorf("node %d partition %d: the checkpoint has [%d, %d), want %+v (%v)", n.id, i, st.start, st.end, want, err)
+			st, err := state.Decode(n.log.Group(c.firstG + uint64(i)).Checkpoint().State)
+			if want := ends[[2]int{n.id, i}]; err != nil || st.End != want.end || st.Start != want.start {
+				t.Errorf("node %d partition %d: the checkpoint has [%d, %d), want %+v (%v)", n.id, i, st.Start, st.End, want, err)
 			}
 		}
 	}

@@ -22,8 +22,11 @@ const (
 
 // heldBatches keeps the batches that wait for remote replication in order. Releasing one releases all before it.
 type heldBatches struct {
+	holder    Holder // nil without remote replication
+	raftGroup uint64
+
 	// mu is held while batches are enqueued, so that none overtakes another. It is taken after joining.mu, and before
-	// Partition.mu.
+	// the state machine's lock.
 	mu       sync.Mutex
 	queue    []*produceProposal
 	released uint64 // how many batches have left the queue, which is the number of its first one
@@ -31,13 +34,12 @@ type heldBatches struct {
 
 // propose gives a batch to the log, after its Delay. The batch of a transaction must have been verified by now, so that
 // Producer.CheckTransaction rejects it if the marker of an abort overtakes it.
-func (p *Partition) propose(r Replica, pr *produceProposal) {
+func (h *heldBatches) propose(r Replica, pr *produceProposal) {
 	if pr.delay == NoDelay {
 		r.Enqueue(pr)
 		return
 	}
 
-	h := &p.held
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -51,7 +53,7 @@ func (p *Partition) propose(r Replica, pr *produceProposal) {
 	pr.wasHeld = true
 	h.queue = append(h.queue, pr)
 
-	held := p.manager.cfg.Remote.Hold(p.raftGroup, pr.batch, func() { h.releaseThrough(r, number) })
+	held := h.holder.Hold(h.raftGroup, pr.Records, func() { h.releaseThrough(r, number) })
 	if !held {
 		h.release(r, len(h.queue))
 	}
@@ -65,6 +67,16 @@ func (h *heldBatches) releaseThrough(r Replica, number uint64) {
 	if number >= h.released {
 		h.release(r, int(number-h.released)+1)
 	}
+}
+
+// releaseAll releases all batches, and reports whether there were any.
+func (h *heldBatches) releaseAll(r Replica) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	count := len(h.queue)
+	h.release(r, count)
+	return count > 0
 }
 
 // release enqueues the first count batches. mu is held.
@@ -83,15 +95,7 @@ func (h *heldBatches) release(r Replica, count int) {
 
 // ReleaseDelayed implements multiraft.Delaying. It must also be called when the leadership has ended, so that the held
 // batches fail at once, and are sent to the next leader before their producers write there.
-func (p *Partition) ReleaseDelayed() (released bool) {
-	h := &p.held
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	count := len(h.queue)
-	h.release(p.raft(), count)
-	return count > 0
-}
+func (p *Partition) ReleaseDelayed() (released bool) { return p.held.releaseAll(p.role.Raft()) }
 
 // Admitted implements multiraft.AdmittedProposal. If the queue refused a batch after its wait, the next one of the same
 // producer could overtake it. Partition.reserve has counted the batch all along.

@@ -241,7 +241,7 @@ func TestRecordsDeletedDuringARepairStayDeleted(t *testing.T) {
 	if d := nd.p.Damage(); len(d) > 0 {
 		t.Fatalf("still damaged: %+v", d)
 	}
-	if offset, _, _, err := nd.p.findTime(0, false); offset != 1 || err != nil {
+	if offset, _, _, err := nd.p.reader.FindTime(0, false); offset != 1 || err != nil {
 		t.Errorf("the oldest record is at %d, the log starts at %d: %v", offset, nd.p.LogStart(), err)
 	}
 	if bases := nd.bases(0, 2); len(bases) != 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -256,8 +257,8 @@ func TestOnlyFilesBelowADurableLogStartAreRemoved(t *testing.T) {
 	for range 6 { // a segment each
 		s.commit(write(makeBatch(t, batchSpec{value: strings.Repeat("v", 2000)})))
 	}
-	s.commit(write(command{kind: commandLogStart, arg: 2}.encode(1)))
-	later := write(command{kind: commandLogStart, arg: 4}.encode(1))
+	s.commit(write(state.Command{Kind: state.CommandLogStart, Arg: 2}.Encode(1)))
+	later := write(state.Command{Kind: state.CommandLogStart, Arg: 4}.Encode(1))
 	s.disk.SetHook(func(op vfs.Op, name string, _ time.Duration) {
 		if op == vfs.OpRemove && strings.HasSuffix(name, ".log") {
 			s.commit(later)
@@ -298,7 +299,7 @@ func TestDeletedRecordsOfABusyPartitionLeaveTheDisk(t *testing.T) {
 	s.work()
 	s.commit(3)
 	s.flush()
-	s.write(3, 1, command{kind: commandLogStart, arg: s.now().end(3)}.encode(1))
+	s.write(3, 1, state.Command{Kind: state.CommandLogStart, Arg: s.now().end(3)}.Encode(1))
 	s.work()
 	s.commit(4)
 	s.flush()

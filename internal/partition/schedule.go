@@ -142,7 +142,7 @@ func (m *Manager) Step() (more bool) {
 
 // run does one piece of each kind of work in t, and returns the kinds that have more to do.
 func (p *Partition) run(t task) (again task) {
-	if p.closed.Load() {
+	if p.role.Closed() {
 		return 0
 	}
 	if t&taskRetire != 0 {
@@ -170,10 +170,10 @@ func (p *Partition) run(t task) (again task) {
 		p.upkeep.removeOld()
 	}
 	if t&taskExpire != 0 {
-		p.aging.expire()
+		p.upkeep.expireProducers()
 	}
-	if t&taskSweep != 0 {
-		again |= p.aging.sweep()
+	if t&taskSweep != 0 && !p.machine.Sweep(p.manager.quietProducers()) {
+		again |= taskSweep
 	}
 	if t&taskRepair != 0 && p.repairer.Step() {
 		again |= taskRepair
@@ -241,7 +241,7 @@ func (m *Manager) poll(now time.Time) {
 			// markDirty sets proveWanted only for a partition that was not dirty. A partition that is still dirty may
 			// apply more entries, so the flag stays set.
 			m.proveWanted = m.proveWanted || p.upkeep.dirty.Load()
-			if p.leading.Load() != notLeading && p.checker.TellFollowers() {
+			if p.machine.Leading() != notLeading && p.checker.TellFollowers() {
 				m.push(p, taskProof)
 			}
 		}
@@ -487,7 +487,7 @@ func (m *Manager) finish(all []*Partition) {
 // finish flushes the partition for the last time, unless its files can't be trusted.
 func (p *Partition) finish() {
 	p.stager.Cancel(catchup.ErrSuperseded)
-	if p.fault.Load() != nil {
+	if p.role.Fault() != nil {
 		return
 	}
 	if p.upkeep.dirty.Load() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
@@ -21,18 +22,15 @@ import (
 // that have arrived meanwhile.
 type Shares struct {
 	p       *Partition
-	seen    atomic.Uint64 // Partition.leading at the last call of follow
+	seen    atomic.Uint64 // Partition.Leading at the last call of follow
 	led     atomic.Bool   // whether the field lead is set
 	watched atomic.Bool   // fetches wait for records
 
-	entryOps []share.Op // of the command that is being applied; only the applier uses them
-
-	// Partition.mu guards the rest.
-	lead  *shareLead // nil until a share group needs this leader
-	after []func()   // callbacks that unlock runs
-	// priorTerm is the term of the applied entries before those of the latest term.
-	priorTerm uint64
-	received  *receivedHandover // may be nil
+	// The lock of applied guards the rest.
+	applied  state.ShareView
+	lead     *shareLead        // nil until a share group needs this leader
+	after    []func()          // callbacks that unlock runs
+	received *receivedHandover // may be nil
 }
 
 // shareLead is a leader's unreplicated share group state for one term.
@@ -91,7 +89,7 @@ func (m *Manager) ShareCounts() *ShareCounts { return &m.stats.shares }
 // Shares returns the partition's share groups.
 func (p *parts) Shares() *Shares { return &p.shares }
 
-func (s *Shares) lock() { s.p.mu.Lock() }
+func (s *Shares) lock() { s.applied.Lock() }
 
 // unlock proposes the next command if it can, releases the lock, and runs the deferred callbacks.
 func (s *Shares) unlock() {
@@ -100,7 +98,7 @@ func (s *Shares) unlock() {
 	}
 	after := s.after
 	s.after = nil
-	s.p.mu.Unlock()
+	s.applied.Unlock()
 	for _, f := range after {
 		f()
 	}
@@ -120,7 +118,7 @@ func (s *Shares) now(l *shareLead) time.Duration { return s.p.manager.cfg.Clock.
 // It drops the locks of a term that has ended. On a new leader it also reports the records that wait for a dead-letter
 // topic.
 func (s *Shares) follow() {
-	term := s.p.leading.Load()
+	term := s.p.machine.Leading()
 	if s.seen.Swap(term) == term && term != 0 {
 		return
 	}
@@ -133,19 +131,19 @@ func (s *Shares) follow() {
 	if term == 0 {
 		return
 	}
-	if !s.p.applied.shares.Empty() {
+	if !s.applied.Groups().Empty() {
 		_, _ = s.leading() // The wait for a failed leader's locks begins now.
 	}
-	waiting, _ := s.p.applied.shares.Waiting()
+	waiting, _ := s.applied.Groups().Waiting()
 	for _, id := range waiting {
-		s.reportDead(s.p.applied.shares.Dead(id, 1))
+		s.reportDead(s.applied.Groups().Dead(id, 1))
 	}
 }
 
 // dropEnded forgets the locks of a term that has ended.
 func (s *Shares) dropEnded() {
 	l := s.lead
-	if l == nil || l.term == s.p.leading.Load() {
+	if l == nil || l.term == s.p.machine.Leading() {
 		return
 	}
 	s.sendHandover(l)
@@ -178,14 +176,14 @@ func (s *Shares) leading() (*shareLead, error) {
 		return s.lead, nil
 	}
 	s.led.Store(true) // before the term is read, so that follow can't miss its end
-	term := s.p.leading.Load()
+	term := s.p.machine.Leading()
 	if term == 0 {
 		s.led.Store(false)
 		return nil, multiraft.ErrNotLeader
 	}
 	s.lead = &shareLead{term: term, began: s.p.manager.cfg.Clock.Now(), queues: map[string]*shareQueue{}}
-	if !s.p.applied.shares.Empty() {
-		s.lead.unknownLocks.Below = s.p.applied.end
+	if !s.applied.Groups().Empty() {
+		s.lead.unknownLocks.Below = s.applied.End()
 		s.inherit(s.lead)
 	}
 	return s.lead, nil
@@ -218,7 +216,7 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 	if q := l.queues[group]; q != nil {
 		return q, nil
 	}
-	queue, err := share.NewQueue(&s.p.applied.shares, group)
+	queue, err := share.NewQueue(s.applied.Groups(), group)
 	if err != nil {
 		return nil, err
 	}
@@ -232,11 +230,11 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 // advance brings a queue's delivery schedule up to date, if it has one.
 func (s *Shares) advance(q *shareQueue) {
 	if q.Settings.Any() {
-		q.Advance(clock.Earliest(s.p.manager.cfg.Clock).UnixMilli(), s.p.applied.start)
+		q.Advance(clock.Earliest(s.p.manager.cfg.Clock).UnixMilli(), s.applied.Start())
 	}
 }
 
-// serves reports whether a queue that the caller obtained before it last released Partition.mu is still in use.
+// serves reports whether a queue that the caller obtained before it last released the lock is still in use.
 func (s *Shares) serves(q *shareQueue) bool { return q.lead == s.lead && q.Valid() }
 
 // changed must be called after each change of a queue. done, if set, is called once the change is
@@ -288,7 +286,8 @@ func (s *Shares) propose(l *shareLead) {
 	changes := l.pending[:n:n]
 	l.pending, l.busy = append([]shareChange(nil), l.pending[n:]...), true
 	l.proposed++
-	c := &commandProposal{p: s.p, kind: commandShare, arg: int64(l.term), body: body, done: func(err error) { s.ended(l, changes, err) }}
+	c := &state.CommandProposal{Kind: state.CommandShare, Arg: int64(l.term), Body: body}
+	c.Respond = func(err error) { s.ended(l, changes, err) }
 	s.after = append(s.after, func() { s.p.submit(c) })
 }
 
@@ -301,7 +300,7 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 		switch {
 		case err != nil:
 		case c.op.Kind != share.Settle:
-			outcome = s.p.applied.shares.Check(&c.op)
+			outcome = s.applied.Groups().Check(&c.op)
 		case c.queue != nil && !c.queue.Valid(): // A reset or deletion may have come first.
 			outcome = share.ErrNoState
 		}
@@ -327,21 +326,18 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 	})
 }
 
-// apply carries out the operations of a committed command. Partition.mu is held.
-func (s *Shares) apply() {
-	ops := s.entryOps
-	s.entryOps = nil
-	for i := range ops {
-		if s.p.applied.shares.Apply(&ops[i]); s.lead == nil {
-			continue
-		}
-		switch q := s.lead.queues[ops[i].Group]; {
-		case q == nil:
-		case q.Valid():
-			q.Settled(&ops[i])
-		default:
-			s.dropQueue(ops[i].Group)
-		}
+// opApplied updates the leader's queue for an operation that was just applied. The lock is held.
+func (s *Shares) opApplied(op *share.Op) {
+	if s.lead == nil {
+		return
+	}
+
+	switch q := s.lead.queues[op.Group]; {
+	case q == nil:
+	case q.Valid():
+		q.Settled(op)
+	default:
+		s.dropQueue(op.Group)
 	}
 }
 
@@ -402,7 +398,7 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 	}
 	if renewed := done; tally[share.Renew] > 0 && done != nil { // a deposed leader's locks mean nothing
 		done = func(err error) {
-			s.p.Barrier(func(quorum error) { renewed(cmp.Or(err, quorum, s.p.stillLeads(q.lead.term))) })
+			s.p.Barrier(func(quorum error) { renewed(cmp.Or(err, quorum, s.p.role.StillLeads(q.lead.term))) })
 		}
 	}
 	s.changed(q, done)
@@ -418,7 +414,7 @@ func (s *Shares) Commit(op share.Op, done func(error)) {
 	case len(l.pending) > share.MaxGroups:
 		err = multiraft.ErrOverloaded
 	case op.Kind != share.Settle:
-		err = s.p.applied.shares.Check(&op)
+		err = s.applied.Groups().Check(&op)
 	}
 	if err != nil {
 		s.answer(done, err)
@@ -430,52 +426,52 @@ func (s *Shares) Commit(op share.Op, done func(error)) {
 // Read calls f with the replicated state and the raft index up to which it is applied. f must be
 // quick, change and keep nothing, and call no method of the partition that takes a lock.
 func (s *Shares) Read(f func(st *share.State, index uint64)) {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
-	f(&s.p.applied.shares, s.p.applied.index)
+	s.applied.Lock()
+	defer s.applied.Unlock()
+	f(s.applied.Groups(), s.applied.Index())
 }
 
 // Progress returns how far a group has come, as applied here, and how many of its records are
 // locked. The error is share.ErrNoState.
 func (s *Shares) Progress(group string) (p share.Progress, locks int64, err error) {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
+	s.applied.Lock()
+	defer s.applied.Unlock()
 	if s.lead != nil && s.lead.queues[group] != nil {
 		locks = s.lead.queues[group].Locks()
 	}
-	p, err = s.p.applied.shares.Progress(group, s.p.applied.start, s.p.applied.end)
+	p, err = s.applied.Groups().Progress(group, s.applied.Start(), s.applied.End())
 	return p, locks, err
 }
 
 // Limit returns the limit that restricts deliveries to a group on this leader, if there is one.
 func (s *Shares) Limit(group string) share.Limit {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
+	s.applied.Lock()
+	defer s.applied.Unlock()
 	if s.lead != nil && s.lead.queues[group] != nil {
 		q := s.lead.queues[group]
 		s.advance(q)
 		return q.Limit(s.p.Readable(q.Settings.Committed))
 	}
-	return s.p.applied.shares.Limit(group)
+	return s.applied.Groups().Limit(group)
 }
 
 // Waiting counts a group's jobs that wait for their time or key, as far as this leader has read ahead.
 func (s *Shares) Waiting(group string) share.Waiting {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
+	s.applied.Lock()
+	defer s.applied.Unlock()
 	return s.countWaiting(group)
 }
 
 // Backlog returns a group's progress and its waiting jobs at the same instant, so that the lag minus the waiting jobs
 // is the number of jobs that can run. The error is share.ErrNoState.
 func (s *Shares) Backlog(group string) (share.Progress, share.Waiting, error) {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
-	at, err := s.p.applied.shares.Progress(group, s.p.applied.start, s.p.applied.end)
+	s.applied.Lock()
+	defer s.applied.Unlock()
+	at, err := s.applied.Groups().Progress(group, s.applied.Start(), s.applied.End())
 	return at, s.countWaiting(group), err
 }
 
-// countWaiting is called with Partition.mu held.
+// countWaiting is called with the lock held.
 func (s *Shares) countWaiting(group string) share.Waiting {
 	if s.lead == nil || s.lead.queues[group] == nil {
 		return share.Waiting{}

@@ -29,7 +29,7 @@ func (s *Shares) Ticket() ShareTicket {
 	if err != nil {
 		return ShareTicket{}
 	}
-	return ShareTicket{l, s.p.proposedEnd(), l.proposed}
+	return ShareTicket{l, s.applied.ProposedEnd(), l.proposed}
 }
 
 // Delivery has records that are locked for a member. They may be sent once Confirm has succeeded.
@@ -62,7 +62,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(committed)
 	q.divide(t, end, w)
 	for from, reads := int64(0), 0; reads < maxShareReads && (t.Taken == 0 || len(d.Records) < maxBytes); reads++ {
-		q.Skip(0, s.p.applied.start) // A group may have been set to an offset below the log start.
+		q.Skip(0, s.applied.Start()) // A group may have been set to an offset below the log start.
 		at, ok := q.Reserve(t, from, end)
 		if !ok {
 			break
@@ -177,13 +177,14 @@ func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 		return
 	}
 	s.lock()
-	proven := l == s.lead && l == since.lead && (l.applied > since.proposed || s.p.applied.term == l.term && s.p.applied.end > since.end)
+	recordsCommitted := s.applied.Term() == l.term && s.applied.End() > since.end
+	proven := l == s.lead && l == since.lead && (l.applied > since.proposed || recordsCommitted)
 	s.unlock()
 	if proven {
-		done(s.p.stillLeads(l.term))
+		done(s.p.role.StillLeads(l.term))
 		return
 	}
-	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.stillLeads(l.term))) })
+	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.role.StillLeads(l.term))) })
 }
 
 // confirmJobs marks a delivery's locks as sent, so that they are passed to the next leader. It fails if the term has

@@ -46,8 +46,8 @@ func (q *shareQueue) forget(u *unsentLocks) {
 
 // sendHandover sends the locks and delays of an ended term to the other replicas.
 func (s *Shares) sendHandover(l *shareLead) {
-	r := s.p.raft()
-	if r == nil || s.p.applied.shares.Empty() {
+	r := s.p.role.Raft()
+	if r == nil || s.applied.Groups().Empty() {
 		return
 	}
 	now := s.now(l)
@@ -98,7 +98,7 @@ func (s *Shares) receive(body []byte) {
 // this replica. The log shows such a leader, because each leader commits an entry before it serves.
 func (s *Shares) inherit(l *shareLead) {
 	h := s.received
-	if h == nil || l.inherited || h.Term != s.priorTerm || s.p.applied.term != l.term {
+	if h == nil || l.inherited || h.Term != s.applied.PriorTerm() || s.applied.Term() != l.term {
 		return
 	}
 	s.received = nil

@@ -13,7 +13,7 @@ import (
 
 // A fetch of a group with ordered or delayed delivery has three steps. It reads ahead into the
 // group's delivery schedule, locks the jobs that are deliverable, and then reads their records. The
-// partition's mutex is not held during the reads.
+// lock is not held during the reads.
 
 const (
 	// jobReadBytes bounds one read.
@@ -23,14 +23,14 @@ const (
 	leastJobRead = 32 << 10
 )
 
-// lockJobs is Lock for a group with a delivery schedule. The caller holds Partition.mu, which lockJobs releases while
+// lockJobs is Lock for a group with a delivery schedule. The caller holds the lock, which lockJobs releases while
 // it reads records.
 func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *Waiter, reserve func(int) bool) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
 	settings := q.Settings
 	end := s.p.Readable(settings.Committed)
-	q.Skip(0, s.p.applied.start) // A group may have been set to an offset below the log start.
+	q.Skip(0, s.applied.Start()) // A group may have been set to an offset below the log start.
 	aheadErr := s.readAhead(q, t, end, reserve)
 	if !s.serves(q) {
 		return Delivery{}, multiraft.ErrNotLeader

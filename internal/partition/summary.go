@@ -1,18 +1,21 @@
 package partition
 
-import "github.com/chronik-go/chronik/internal/storage/migrate"
+import (
+	"github.com/chronik-go/chronik/internal/partition/state"
+	"github.com/chronik-go/chronik/internal/storage/migrate"
+)
 
 // Summary is a checkpoint's description of a partition, for tools that read a data directory.
 type Summary migrate.Checkpoint
 
 // Summarize reads the state in a checkpoint. An empty one is that of a new partition.
-func Summarize(state []byte) (Summary, error) {
-	s, err := decodeState(state)
-	return s.summary(len(state) == 0), err
+func Summarize(encoded []byte) (Summary, error) {
+	s, err := state.Decode(encoded)
+	return summaryOf(&s, len(encoded) == 0), err
 }
 
-func (s *state) summary(isNew bool) Summary {
-	return Summary{New: isNew, Writer: s.replica, Generation: s.generation, Index: s.index, Start: s.start, End: s.end}
+func summaryOf(s *state.State, isNew bool) Summary {
+	return Summary{New: isNew, Writer: s.Replica, Generation: s.Generation, Index: s.Index, Start: s.Start, End: s.End}
 }
 
 // Directory returns which of the generations gens the replica self uses at its next start. If that generation is

@@ -8,8 +8,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/appender"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -58,7 +59,7 @@ func (p *Partition) ReachOf(s multiraft.Survivor, at multiraft.Position) (Reach,
 	if err != nil {
 		return Reach{}, err
 	}
-	applied := p.highWatermark.Load()
+	applied := p.offsets.HighWatermark()
 	reach := Reach{at.LastTerm, applied}
 	logged := record.Each(Batches(last), func(h record.Header, _ []byte) error {
 		reach.End = h.LastOffset() + 1
@@ -94,7 +95,7 @@ func (p *Partition) TailOf(s multiraft.Survivor) (Tail, error) {
 		return Tail{}, err
 	}
 	// The start is read last, so that it covers the entries that were applied meanwhile.
-	tail.Start = p.highWatermark.Load()
+	tail.Start = p.offsets.HighWatermark()
 	err = p.store.With(func(l *segment.Log) error {
 		if st := l.State(); st.End > st.Start {
 			tail.Start = max(tail.Start, st.End)
@@ -116,7 +117,7 @@ func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 		return multiraft.ErrStopped
 	}
 	end, below := g.State().End, uint64(math.MaxUint64)
-	if end > p.highWatermark.Load() {
+	if end > p.offsets.HighWatermark() {
 		cp, _, err := p.manager.cfg.Host.Checkpoint(p.logID)
 		if err != nil {
 			return err
@@ -129,7 +130,7 @@ func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 			return err
 		}
 	}
-	s.TakeOver(term, below, command{kind: commandAdopt, arg: end}.encode(int32(term)))
+	s.TakeOver(term, below, state.Command{Kind: state.CommandAdopt, Arg: end}.Encode(int32(term)))
 	return nil
 }
 
@@ -140,71 +141,38 @@ func contradicts(g *store.Generation, e *raftpb.Entry, end int64) bool {
 		if h.BaseOffset >= end {
 			return nil
 		}
-		return compare(g, &h, end)
+		return appender.Compare(g, &h, end)
 	})
-}
-
-// adoptFetched adds the batches of the segments up to an offset to the applied state, for
-// commandAdopt in the entry e.
-func (p *Partition) adoptFetched(e *raftpb.Entry, end int64) error {
-	var headers []record.Header
-	p.entryMarkers = p.entryMarkers[:0]
-	note := func(h record.Header, batch []byte) error {
-		if headers = append(headers, h); !h.IsControl() {
-			return nil
-		}
-		m, err := record.ParseMarker(batch)
-		p.entryMarkers = append(p.entryMarkers, m)
-		return err
-	}
-	err := p.store.With(func(l *segment.Log) (err error) {
-		var batches []byte
-		for next := max(p.applied.end, l.State().Start); next < end && err == nil; {
-			if batches, next, err = l.Read(segment.Request{Offset: next, Limit: end, MaxBytes: 1 << 20, Buf: batches, Class: iosched.Commit}); err == nil {
-				err = record.Each(batches, note)
-			}
-		}
-		return err
-	})
-	if err == nil {
-		p.commitState(e, headers, &command{kind: commandAdopt, arg: end})
-	}
-	return err
 }
 
 // Batches returns the record batches of an entry, nil if it is nil or of another kind.
-func Batches(e *raftpb.Entry) []byte {
-	if e.GetType() != raftpb.EntryNormal || isCommand(e.GetData()) {
-		return nil
-	}
-	return e.GetData()
-}
+func Batches(e *raftpb.Entry) []byte { return state.BatchData(e) }
 
 // Bounds returns the first offset of a replica that is not open, and the offset after its last record. It treats all
 // entries after the checkpoint as committed.
 func Bounds(cp wal.Checkpoint, entries []*raftpb.Entry) (start, end int64, err error) {
-	s, err := decodeState(cp.State)
+	s, err := state.Decode(cp.State)
 	if err != nil {
 		return 0, 0, err
 	}
 	if m, err := manifest.Decode(cp.Local); err == nil { // earlier releases have written none
-		s.end = max(s.end, m.End())
+		s.End = max(s.End, m.End())
 	}
 	for _, e := range entries {
-		if c, err := decodeCommand(e.Data); err == nil && c.kind == commandLogStart {
-			s.start = max(s.start, c.arg)
+		if c, err := state.DecodeCommand(e.Data); err == nil && c.Kind == state.CommandLogStart {
+			s.Start = max(s.Start, c.Arg)
 		}
 		err = cmp.Or(err, record.Each(Batches(e), func(h record.Header, _ []byte) error {
-			s.end = max(s.end, h.LastOffset()+1)
+			s.End = max(s.End, h.LastOffset()+1)
 			return nil
 		}))
 	}
-	return s.start, s.end, err
+	return s.Start, s.End, err
 }
 
 // LastEnded returns the number of a producer's last transaction that has ended in a partition, 0 if
 // there is none.
 func (p *Partition) LastEnded(producer int64) int64 {
-	_, ended := p.transactionOf(&record.Header{ProducerID: producer})
+	_, ended := p.machine.TransactionOf(producer, 0)
 	return ended
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -30,8 +29,7 @@ import (
 // local start offset is where this replica's files begin, and is the only one that catch-up and
 // repair use.
 type Tier struct {
-	p    *Partition
-	list atomic.Pointer[objformat.List] // the applied one; nil while there is none
+	p *Partition
 	// offloading is held while the local start moves.
 	offloading sync.Mutex
 	probing    atomic.Bool // a timer will run offload again
@@ -42,12 +40,7 @@ type Tier struct {
 	// hasOrigin says that the partition must first import records from object storage: those of another partition
 	// (metadata.Origin), or those of an object list that its recovery has chosen (metadata.Import).
 	hasOrigin    bool
-	recoveryList string        // see RecoveryList
-	imported     atomic.Bool   // tierState.imported
-	restoring    atomic.Bool   // some records of the origin are not imported yet
-	importer     atomic.Uint64 // the term in which this replica leads a restore without serving clients, or 0
-
-	cut cutState
+	recoveryList string // see RecoveryList
 }
 
 // Bucket connects a node's partitions to object storage. The functions must be quick.
@@ -85,19 +78,11 @@ func (t *Tier) Retention(cfg *TopicConfig, now time.Time) Retention {
 	return r
 }
 
-// tierState is a part of the applied state.
-type tierState struct {
-	list     objformat.List
-	imported bool // all records of the origin are here
-}
-
-var noList objformat.List
-
 // Tier returns the partition's side of tiered storage.
 func (p *parts) Tier() *Tier { return &p.tier }
 
 // List returns the applied object list, which the caller must not change.
-func (t *Tier) List() *objformat.List { return cmp.Or(t.list.Load(), &noList) }
+func (t *Tier) List() *objformat.List { return t.p.machine.List() }
 
 // Folder returns the location of the partition's objects in the bucket.
 func (t *Tier) Folder() objformat.Folder { return objformat.FolderOf(t.p.topicID, t.p.index) }
@@ -106,16 +91,7 @@ func (t *Tier) Folder() objformat.Folder { return objformat.FolderOf(t.p.topicID
 func (t *Tier) Config() TopicConfig { return t.p.manager.topicConfig(t.p.topic) }
 
 // Term returns the term in which this replica leads, also during a restore, or 0.
-func (t *Tier) Term() uint64 { return cmp.Or(t.importer.Load(), t.p.leading.Load()) }
-
-// publish copies the applied tierState to the fields that readers load without a lock. Partition.mu is held.
-func (t *Tier) publish() {
-	if l := t.p.applied.tier.list; l.Version != t.List().Version {
-		t.list.Store(&l)
-	}
-	t.imported.Store(t.p.applied.tier.imported)
-	t.restoring.Store(t.hasOrigin && !t.p.applied.tier.imported)
-}
+func (t *Tier) Term() uint64 { return cmp.Or(t.p.machine.Importing(), t.p.machine.Leading()) }
 
 // Local runs f on the replica's log. f must not wait for anything but the disk.
 func (t *Tier) Local(f func(l *segment.Log) error) error {
@@ -126,26 +102,13 @@ func (t *Tier) Local(f func(l *segment.Log) error) error {
 }
 
 // LocalStart returns the first offset that this replica's files serve.
-func (t *Tier) LocalStart() int64 { return max(t.p.logStart.Load(), t.p.health.Start()) }
+func (t *Tier) LocalStart() int64 { return max(t.p.offsets.LogStart(), t.p.health.Start()) }
 
 // Saved returns the current object list, term and share group state, from which the partition can be restored.
-func (t *Tier) Saved() objformat.Saved {
-	p := t.p
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return objformat.Saved{List: p.applied.tier.list, Term: p.applied.term, Shares: p.applied.encodedShares()}
-}
-
-// encodedShares returns the state of share groups, or nil if there has never been one.
-func (s *state) encodedShares() []byte {
-	if s.shares.Bytes() == 0 {
-		return nil
-	}
-	return s.shares.Encode()
-}
+func (t *Tier) Saved() objformat.Saved { return t.p.machine.Saved() }
 
 // ErrOvertaken says that a command was made for a state that has changed since.
-var ErrOvertaken = errors.New("partition: the state was changed concurrently")
+var ErrOvertaken = state.ErrOvertaken
 
 // Commit replaces the object list with next, if the list still has the version base and this replica leads in term.
 // After an error the change may still be applied, until a different change has replaced the list.
@@ -154,7 +117,7 @@ func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next objform
 	if _, _, err := objformat.DecodeList(encoded); err != nil { // An undecodable list would fence all replicas.
 		return err
 	}
-	err := t.propose(ctx, term, commandList, append(binary.AppendVarint(nil, base), encoded...))
+	err := t.propose(ctx, term, state.CommandList, state.ListBody(base, encoded))
 	if err == nil && !bytes.Equal(t.List().Append(nil), encoded) {
 		return ErrOvertaken
 	}
@@ -163,56 +126,37 @@ func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next objform
 
 // Trim moves the log start, whatever the topic's cleanup.policy. It waits for the end of a Cut.
 func (t *Tier) Trim(ctx context.Context, start int64) error {
-	return t.propose(ctx, uint64(start), commandLogStart, nil)
+	return t.propose(ctx, uint64(start), state.CommandLogStart, nil)
 }
 
-func (t *Tier) propose(ctx context.Context, arg uint64, kind commandKind, body []byte) error {
-	r, done := t.p.raft(), make(chan error, 1)
+func (t *Tier) propose(ctx context.Context, arg uint64, kind state.CommandKind, body []byte) error {
+	r, done := t.p.role.Raft(), make(chan error, 1)
 	if r == nil {
 		return multiraft.ErrStopped
 	}
-	r.Enqueue(&commandProposal{p: t.p, kind: kind, arg: int64(arg), body: body, done: func(err error) { done <- err }})
+	r.Enqueue(&state.CommandProposal{Kind: kind, Arg: int64(arg), Body: body, Respond: func(err error) { done <- err }})
 	outcome, err := clock.Recv(t.p.manager.cfg.Clock, ctx, done)
 	return cmp.Or(err, outcome)
 }
 
-// applyList carries out a commandList.
+// applyList carries out a state.CommandList.
 func (t *Tier) applyList(e *raftpb.Entry) error {
-	p, body := t.p, commandBody(e.Data)
-	base, n := binary.Varint(body)
-	next, _, err := objformat.DecodeList(body[max(n, 0):])
-	if err != nil {
-		return fmt.Errorf("%w: %w", errCommand, err)
+	if err := t.p.machine.ApplyList(e); err != nil {
+		return err
 	}
-	p.commitState(e, nil, &command{change: func(st *state) {
-		if st.tier.list.Version == base {
-			st.tier.list = next
-		}
-		t.publish()
-	}})
 	if t.List().Serves() {
-		p.logStart.Store(p.applied.start) // Until now, logStartOf may have derived the log start from the local files.
-		p.manager.enqueue(p, taskOffload)
+		t.p.manager.enqueue(t.p, taskOffload)
 	}
 	return nil
 }
 
 // logStartOf returns the log start of a replica with the adopted state st, whose files begin at local. The topic's
 // tiering config is checked as well as the state, because the files may be newer than the state.
-func (t *Tier) logStartOf(st *state, local int64) int64 {
-	if st.tier.list.Serves() || t.Config().Tiering.Offloads {
-		return max(st.start, t.p.logStart.Load())
+func (t *Tier) logStartOf(st *state.State, local int64) int64 {
+	if st.ServesFromBucket() || t.Config().Tiering.Offloads {
+		return max(st.Start, t.p.offsets.LogStart())
 	}
-	return min(local, st.end)
-}
-
-// listed returns the offset below which a replica with this state needs no local files, because object storage serves
-// the records.
-func (s *state) listed() int64 {
-	if s.tier.list.Mode != objformat.Tiered {
-		return 0
-	}
-	return min(s.tier.list.End, s.end)
+	return min(local, st.End)
 }
 
 // offload drops local records that are in object storage, as far as local retention, a full disk or
@@ -240,7 +184,7 @@ func (t *Tier) offload() {
 		t.offloading.Lock()
 		defer t.offloading.Unlock()
 		if list := t.List(); list.Mode == objformat.Tiered {
-			l.SetStart(t.present(list, l.State().Start, min(start, list.End, p.highWatermark.Load())))
+			l.SetStart(t.present(list, l.State().Start, min(start, list.End, p.offsets.HighWatermark())))
 		}
 		return nil
 	})
@@ -280,29 +224,4 @@ func (t *Tier) FinalStart(version int64) (start int64, ok bool) {
 	defer t.offloading.Unlock()
 	l := t.List()
 	return t.LocalStart(), l.Mode == objformat.Closing && l.Version >= version && !t.p.stager.Busy()
-}
-
-// withTier adds the state's tierState to the result of an encoder, unless it is zero.
-func (s *state) withTier(rest func() []byte) func() []byte {
-	if s.tier.list.Version == 0 && !s.tier.imported {
-		return rest
-	}
-	tail := s.tier.list.Append(nil)
-	if s.tier.imported {
-		tail = append(tail, 1)
-	}
-	return func() []byte { return extend(rest(), tail, stateVersionTier) }
-}
-
-// decodeTier reads the fields that stateVersionTier adds to the end of b.
-func (s *state) decodeTier(b []byte) (rest []byte, version byte, err error) {
-	rest, tail, version, err := splitExtension(b, stateVersionTier)
-	if err != nil {
-		return nil, 0, err
-	}
-	if s.tier.list, tail, err = objformat.DecodeList(tail); err != nil {
-		return nil, 0, fmt.Errorf("%w: %w", errState, err)
-	}
-	s.tier.imported = len(tail) > 0
-	return rest, version, nil
 }

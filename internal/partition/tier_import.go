@@ -11,10 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/storage/extent"
-	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -37,7 +34,7 @@ type Import struct {
 }
 
 // Restoring reports whether the partition still lacks records of its origin.
-func (t *Tier) Restoring() bool { return t.restoring.Load() }
+func (t *Tier) Restoring() bool { return t.p.machine.Restoring() }
 
 // RecoveryList returns the name of the object list that a recovery has chosen for this replica to import instead of the
 // topic's origin, or "". The list is in the partition's own folder of the bucket.
@@ -49,9 +46,8 @@ func (t *Tier) emptyState(cp wal.Checkpoint) []byte {
 	if !t.hasOrigin || t.recoveryList != "" {
 		return nil
 	}
-	st := newState()
-	st.index, st.term, st.tier.imported = cp.Index, cp.Term, true
-	return st.encode()
+	st := state.EmptyImported(cp.Index, cp.Term)
+	return st.Encode()
 }
 
 // Import commits a step, if this replica leads in term.
@@ -60,99 +56,45 @@ func (t *Tier) Import(ctx context.Context, term uint64, step Import) error {
 	if err = cmp.Or(err, t.p.manager.writable(t.p.internal)); err != nil {
 		return err
 	}
-	return t.propose(ctx, term, commandImport, slices.Concat(head, []byte("\n"), step.Batches))
+	return t.propose(ctx, term, state.CommandImport, slices.Concat(head, []byte("\n"), step.Batches))
 }
 
-// applyImport carries out a commandImport, and returns the bytes that it has appended.
+// applyImport carries out a state.CommandImport, and returns the bytes that it has appended.
 func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
 	p := t.p
 	var step Import
 	var groups share.State
-	head, batches, _ := bytes.Cut(commandBody(e.Data), []byte("\n"))
+	head, batches, _ := bytes.Cut(state.CommandBody(e.Data), []byte("\n"))
 	err := json.Unmarshal(head, &step)
 	if err == nil && len(step.Shares) > 0 {
 		groups, err = share.DecodeState(step.Shares)
 	}
-	if step.Batches = batches; err != nil {
-		return 0, fmt.Errorf("%w: %w", errCommand, err)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", state.ErrCommand, err)
 	}
-	if p.applied.tier.imported || p.applied.end != step.From {
-		p.commitState(e, nil, nil)
+	if !p.machine.AwaitsImport(step.From) {
+		p.machine.Apply(e, state.Batches{})
 		return 0, nil
 	}
-	if err := t.appendImported(&step); err != nil {
+	if err := p.appender.Import(batches, step.SkipTo, step.Holes); err != nil {
 		return 0, err
 	}
-	p.commitState(e, p.entryHeaders, &command{change: func(st *state) {
-		if st.end = max(st.end, step.SkipTo); !step.Last {
-			return
-		}
-		// A producer that still runs has sent more batches since these records were written, so the imported sequence
-		// numbers are outdated.
-		st.producers = st.producers.Cleared()
-		st.start, st.tier.imported = min(step.Start, st.end), true
-		groups.Cut(st.end)
-		st.shares = groups
-	}})
+
+	effect := state.ImportStep{SkipTo: step.SkipTo, Last: step.Last, Start: step.Start, Shares: groups}
+	start := p.machine.ApplyImport(e, p.appender.Batches(), effect)
 	if step.Last {
-		err = t.serve()
+		err = t.serve(start)
 	}
 	return len(batches), err
 }
 
-// appendImported is Partition.appendBatches for a step.
-func (t *Tier) appendImported(step *Import) error {
+// serve starts serving clients after the last step of a restore, which has set the log start.
+func (t *Tier) serve(start int64) error {
 	p := t.p
-	p.entryHeaders, p.entryMarkers = p.entryHeaders[:0], p.entryMarkers[:0]
-	g := p.store.Acquire()
-	defer p.store.Release()
-	if g == nil {
-		return multiraft.ErrStopped
-	}
-	g.Appending.Lock()
-	defer g.Appending.Unlock()
-	segment.Uploads{Log: g.Log}.SkipTo(step.SkipTo)
-	g.AllowHoles(step.Holes, 0)
-	missing, end := step.Batches, g.State().End
-	err := record.Each(step.Batches, func(h record.Header, b []byte) (err error) {
-		if h.BaseOffset < end {
-			missing = missing[len(b):]
-		}
-		if !h.IsTransactional() { // Only open transactions matter until the last step.
-			h.ProducerID = -1
-		}
-		if h.IsControl() {
-			m := record.Marker{ProducerID: h.ProducerID, ProducerEpoch: h.ProducerEpoch, Commit: true}
-			if h.Count > 0 {
-				m, err = record.ParseMarker(b)
-			}
-			p.entryMarkers = append(p.entryMarkers, m)
-		}
-		p.entryHeaders = append(p.entryHeaders, h)
-		return err
-	})
-	if err != nil || len(missing) == 0 {
+	if err := p.moveLogStart(start); err != nil {
 		return err
 	}
-	if err := p.append(g, missing, func(b []byte) error { return g.Append(b, extent.Location{}, true) }); err != nil {
-		return p.storageFailed("appending to", err)
-	}
-	return nil
-}
-
-// serve starts serving clients after the last step of a restore.
-func (t *Tier) serve() error {
-	p := t.p
-	if err := p.moveLogStart(); err != nil {
-		return err
-	}
-	p.mu.Lock()
-	t.publish()
-	p.mu.Unlock()
-	if term := t.importer.Load(); term != 0 {
-		p.LeaderReady(term)
-		t.importer.CompareAndSwap(term, 0)
-	}
+	p.machine.EndImport(p.LeaderReady)
 	if b := p.manager.cfg.Bucket; b != nil {
 		b.Restored()
 	}

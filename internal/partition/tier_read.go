@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/partition/reader"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/segment"
-	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
 var errNoBucket = errors.New("these records are in the bucket, and this node was started without --remote-url")
@@ -26,7 +26,8 @@ func (t *Tier) view() (objformat.View, error) {
 // offset. Object storage then has the records.
 func (t *Tier) lacks(err error) bool {
 	oe, ok := errors.AsType[*segment.OffsetError](err)
-	return ok && oe.Offset < oe.Start && oe.Offset >= t.p.logStart.Load() && (t.List().Serves() || t.Config().Tiering.Offloads)
+	belowFiles := ok && oe.Offset < oe.Start && oe.Offset >= t.p.LogStart()
+	return belowFiles && (t.List().Serves() || t.Config().Tiering.Offloads)
 }
 
 // fetch completes the answer to a fetch below the local start. No failure of the store becomes
@@ -56,7 +57,7 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 		req.Offset, req.LastFetchedEpoch = got.Next, -1
 		return t.p.fetch(req)
 	case got.Next > end: // The list has grown since the fetch began.
-		return res, errLogChanged
+		return res, reader.ErrLogChanged
 	}
 
 	if len(got.Bytes) > req.MaxBytes && req.Reserve != nil {
@@ -73,11 +74,11 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 	return res, nil
 }
 
-// findTime is Partition.findTime for both tiers. It searches the local files first, because they
+// findTime is reader.Reader.FindTime for both tiers. It searches the local files first, because they
 // may be deleted meanwhile.
 func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
-	offset, ts, epoch, err = t.p.findTime(timestamp, committed)
-	start, local := t.p.logStart.Load(), t.LocalStart()
+	offset, ts, epoch, err = t.p.reader.FindTime(timestamp, committed)
+	start, local := t.p.offsets.LogStart(), t.LocalStart()
 	if err != nil || local <= start || !t.List().Serves() {
 		return offset, ts, epoch, err
 	}
@@ -105,20 +106,11 @@ func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (o
 	return found.Offset, found.Timestamp, found.Epoch, nil
 }
 
-// epochs returns the leader epochs from the log start on.
-func (t *Tier) epochs(l *segment.Log) manifest.Epochs {
-	local := segment.Uploads{Log: l}.Epochs()
-	if list := t.List(); list.Serves() {
-		return list.Epochs.With(local).From(t.p.logStart.Load())
-	}
-	return local
-}
-
 // border answers ListOffsets for the special timestamps that name a border of the log or of its
 // tiers (KIP-405, KIP-1023). Both results are -1 if there is none.
 func (t *Tier) border(timestamp int64) (offset int64, epoch int32) {
 	p, list := t.p, t.List()
-	offset, epoch = p.logStart.Load(), -1
+	offset, epoch = p.offsets.LogStart(), -1
 	switch enabled := t.Config().Tiering.Enabled; {
 	case timestamp == TimestampEarliest:
 	case timestamp == TimestampEarliestLocal:
@@ -131,8 +123,8 @@ func (t *Tier) border(timestamp int64) (offset int64, epoch int32) {
 		return -1, -1
 	}
 	_ = p.store.With(func(l *segment.Log) error {
-		if hw := p.highWatermark.Load(); offset < hw {
-			epoch = t.epochs(l).At(offset)
+		if hw := p.offsets.HighWatermark(); offset < hw {
+			epoch = p.reader.Epochs(l).At(offset)
 		} else if e := p.LeaderEpoch(); offset == hw && e > 0 {
 			epoch = e // there is no record yet: the next one has this epoch
 		}

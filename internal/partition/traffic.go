@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // maxCountedTopics is how many topics of a node have counters of their own. Clients choose how many
@@ -40,66 +38,69 @@ type traffic struct {
 	others topicCounters
 }
 
-// counters returns where a partition counts its traffic.
-func (p *Partition) counters() *topicCounters {
-	if c := p.traffic.Load(); c != nil {
+// trafficMeter counts the traffic of one partition. It is safe for concurrent use.
+//
+// Invariant: it holds at most one reference to its topic's counters, from the first traffic until leave.
+type trafficMeter struct {
+	node    *traffic
+	topic   string
+	current atomic.Pointer[topicCounters] // nil until clients write or read
+}
+
+// counters returns where the partition's traffic is counted.
+func (m *trafficMeter) counters() *topicCounters {
+	if c := m.current.Load(); c != nil {
 		return c
 	}
-	t := &p.manager.traffic
+
+	t := m.node
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c := p.traffic.Load(); c != nil {
+	if c := m.current.Load(); c != nil {
 		return c
 	}
-	c := t.topics[p.topic]
+	c := t.topics[m.topic]
 	switch {
 	case c == nil && len(t.topics) >= t.most:
 		c = &t.others
 	case c == nil:
 		c = &topicCounters{}
-		t.topics[p.topic] = c
+		t.topics[m.topic] = c
 	}
 	c.partitions++
-	p.traffic.Store(c)
+	m.current.Store(c)
 	return c
 }
 
-// leave is called when a partition is taken off this node. Later writes and reads there count among
+// leave is called when the partition is taken off this node. Later writes and reads there count among
 // the others.
-func (t *traffic) leave(p *Partition) {
+func (m *trafficMeter) leave() {
+	t := m.node
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := p.traffic.Load()
+	c := m.current.Load()
 	if c == nil {
-		p.traffic.Store(&t.others)
+		m.current.Store(&t.others)
 		return
 	}
-	if c.partitions--; c.partitions == 0 && t.topics[p.topic] == c {
-		delete(t.topics, p.topic)
+	if c.partitions--; c.partitions == 0 && t.topics[m.topic] == c {
+		delete(t.topics, m.topic)
 	}
 }
 
-// NoteFetched counts bytes of records that this replica has sent to clients.
-func (p *Partition) NoteFetched(bytes int) {
-	p.counters().fetched.Add(int64(bytes))
-	p.upkeep.readAt.Store(max(p.Written(), 1))
-}
+func (m *trafficMeter) noteFetched(bytes int) { m.counters().fetched.Add(int64(bytes)) }
 
 // noteProduced counts records that this replica has committed as the leader.
-func (p *Partition) noteProduced(bytes, records int) {
-	c := p.counters()
+func (m *trafficMeter) noteProduced(bytes, records int) {
+	c := m.counters()
 	c.produced.Add(int64(bytes))
 	c.records.Add(int64(records))
 }
 
-// countRecords counts the records of clients, which do not include the markers of transactions.
-func countRecords(batches []record.Header) (n int) {
-	for i := range batches {
-		if h := &batches[i]; !h.IsControl() {
-			n += int(h.Count)
-		}
-	}
-	return n
+// NoteFetched counts bytes of records that this replica has sent to clients.
+func (p *Partition) NoteFetched(bytes int) {
+	p.meter.noteFetched(bytes)
+	p.upkeep.readAt.Store(max(p.Written(), 1))
 }
 
 // Traffic returns the current statistics, by topic: at most maxCountedTopics, and otherTopics if

@@ -11,15 +11,13 @@ import (
 func TestTrafficIsCountedByTopicUpToALimit(t *testing.T) {
 	m := &Manager{}
 	m.traffic = traffic{most: 3, topics: map[string]*topicCounters{}}
-	open := func(topic string, index int32) *Partition {
-		return &Partition{identity: identity{topic: topic, index: index}, manager: m}
-	}
-	var all []*Partition
+	open := func(topic string) *trafficMeter { return &trafficMeter{node: &m.traffic, topic: topic} }
+	var all []*trafficMeter
 	for i := range 5 {
-		for index := range int32(2) {
-			p := open(fmt.Sprint("t", i), index)
+		for range 2 {
+			p := open(fmt.Sprint("t", i))
 			p.noteProduced(100, 2)
-			p.NoteFetched(10)
+			p.noteFetched(10)
 			all = append(all, p)
 		}
 	}
@@ -27,12 +25,12 @@ func TestTrafficIsCountedByTopicUpToALimit(t *testing.T) {
 		t.Errorf("five topics: %+v, want %+v", m.Traffic(), want)
 	}
 	// A topic that has left this node makes room for the next.
-	m.traffic.leave(all[0])
+	all[0].leave()
 	if got := m.Traffic(); len(got) != 4 {
 		t.Errorf("one of two partitions left: %+v", got)
 	}
-	m.traffic.leave(all[1])
-	open("t9", 0).noteProduced(1, 1)
+	all[1].leave()
+	open("t9").noteProduced(1, 1)
 	if want := []Traffic{{otherTopics, 400, 8, 40}, {"t1", 200, 4, 20}, {"t2", 200, 4, 20}, {"t9", 1, 1, 0}}; !equalTraffic(m, want) {
 		t.Errorf("after another topic: %+v, want %+v", m.Traffic(), want)
 	}

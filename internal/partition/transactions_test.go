@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -328,9 +329,9 @@ func TestTransactionsOutliveRestartsAndElections(t *testing.T) {
 	if o, err := c.end(Ending{ProducerID: 7, Number: 1}); o != -1 || err != nil {
 		t.Errorf("a marker that was written before the restart got offset %d, %v", o, err)
 	}
-	state := fmt.Sprintf("%+v", c.leader.p.Producers()[0])
-	if want := "{ID:7 Epoch:0 LastSequence:1 LastTime:1700000000000 CoordinatorEpoch:9 TransactionStart:2}"; state != want {
-		t.Errorf("the producer's state is %s, want %s", state, want)
+	got := fmt.Sprintf("%+v", c.leader.p.Producers()[0])
+	if want := "{ID:7 Epoch:0 LastSequence:1 LastTime:1700000000000 CoordinatorEpoch:9 TransactionStart:2}"; got != want {
+		t.Errorf("the producer's state is %s, want %s", got, want)
 	}
 	if _, err := c.end(Ending{ProducerID: 7, Number: 2, Commit: true}); err != nil {
 		t.Error(err)
@@ -382,7 +383,7 @@ func TestQuietTransactionsLeaveTheWorkersIdle(t *testing.T) {
 func TestAPartitionWithManyOpenTransactionsOpensAgain(t *testing.T) {
 	long.TestOrRace(t)
 	c, x := newTransactional(t, 1)
-	for i := range int64(maxOpenTransactions - 1) {
+	for i := range int64(state.MaxOpenTransactions - 1) {
 		x.number = i + 1
 		c.sendTxn(batchSpec{producer: 1000 + i})
 		if i%500 == 0 {
@@ -439,9 +440,6 @@ func TestALateMarkerEndsNoTransactionOfAProducerThatWasForgotten(t *testing.T) {
 		t.Errorf("the second transaction's marker has offset %d, %v", o, err)
 	}
 	c.stableIs(4)
-	if n := len(c.leader.p.overlay.begun); n != 0 {
-		t.Errorf("the numbers of %d transactions are kept", n)
-	}
 }
 
 // abortedThenCommitted returns a cluster whose log begins with two transactions of one producer: a

@@ -11,12 +11,3 @@ type ValidationResult struct {
 	// Surveyed saves the partition from reading the records again. It may be nil.
 	Surveyed *record.Surveyed
 }
-
-// isRetry reports whether a batch repeats one that is stored or in flight. mu is held.
-func (p *Partition) isRetry(h *record.Header) bool {
-	if h.ProducerID < 0 {
-		return false
-	}
-	original, _ := p.producer(h.ProducerID).CheckSequence(h.ProducerEpoch, h.BaseSequence, h.LastSequence())
-	return original != nil
-}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/partition/state"
 )
 
 // A fetch learns of changes without looking at its partitions:
@@ -247,20 +249,14 @@ func (p *Partition) Watchers() *Watchers { return p.watchers }
 
 // Readable returns the offset below which consumers may read: the last stable offset if committed is set, and otherwise
 // the high watermark.
-func (p *Partition) Readable(committed bool) int64 {
-	if committed {
-		return p.lastStable.Load()
-	}
-	return p.highWatermark.Load()
-}
+func (p *Partition) Readable(committed bool) int64 { return p.offsets.Readable(committed) }
 
 // visibleOffsets are the offsets that a fetch reports, and the start of the last segment. A response has the records
 // of one segment only, so it can't grow beyond that offset.
 type visibleOffsets struct{ logStart, lastStable, highWatermark, lastSegment int64 }
 
-// visibleOffsets may be called only by the applier.
-func (p *Partition) visibleOffsets() visibleOffsets {
-	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load(), p.lastSegment}
+func visibleOffsetsOf(o *state.Offsets, lastSegment int64) visibleOffsets {
+	return visibleOffsets{o.LogStart(), o.LastStable(), o.HighWatermark(), lastSegment}
 }
 
 // changeBetween describes the effect of entries that have appended so many bytes.

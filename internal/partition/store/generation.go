@@ -3,9 +3,11 @@ package store
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
@@ -13,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // Generation is an open segment log and the number of its directory.
@@ -61,6 +64,52 @@ func (s *Store) Empty(number uint64, start int64) *manifest.Manifest {
 	m := manifest.New(number, start)
 	m.Geometry = cmp.Or(s.cfg.Seals, m.Geometry)
 	return m
+}
+
+// FirstManifest adds the manifest of a new replica to its checkpoint. numbers lists the generations on disk. Opening
+// the log with this empty manifest would delete any records in them, so there must be none.
+func (s *Store) FirstManifest(cp *wal.Checkpoint, numbers []uint64) (*manifest.Manifest, error) {
+	found, err := s.HasRecords(numbers)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrStorage, err)
+	}
+	if found {
+		return nil, &UnusableError{Dir: s.Dir(), Reason: "there are records of a group whose log is gone"}
+	}
+
+	m := s.Empty(0, 0)
+	m.Doubtful = true // until the first flush, a restart must assume that an older release may have led
+	cp.Local = m.Append(nil)
+	m.Doubtful = cp.Index == 0 // at index 0 it joins a Raft group whose earlier leaders are unknown
+	return m, nil
+}
+
+// OpenOnly opens the generation of a manifest, after makeDir if it is missing from numbers, the generations on disk.
+// All others are removed, unless the opened one has corrupt or missing files, which may have been moved into another
+// generation's directory.
+func (s *Store) OpenOnly(
+	m *manifest.Manifest, cfg segment.Config, numbers []uint64, makeDir func(string) error,
+) (*Generation, error) {
+	if !slices.Contains(numbers, m.Generation) {
+		if err := makeDir(s.Path(m.Generation)); err != nil {
+			return nil, err
+		}
+	}
+	g, err := s.OpenLog(m, cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, n := range numbers {
+		if n == g.Number || len(g.Damage()) > 0 {
+			continue
+		}
+		if err := s.cfg.FS.RemoveAll(s.Path(n)); err != nil {
+			const message = "failed to remove a replaced segment directory; retrying at the next start"
+			s.cfg.Env.Logger.Error(message, "error", err)
+		}
+	}
+	return g, nil
 }
 
 // OpenLog opens the generation that a manifest describes: see segment.Open.

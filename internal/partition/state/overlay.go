@@ -1,4 +1,4 @@
-package partition
+package state
 
 import (
 	"slices"
@@ -10,9 +10,9 @@ import (
 
 // overlay holds the effects of the batches that this leader has prepared in its term and not seen
 // applied: the end offset to continue from, and the producers as they will be once all these
-// batches are applied. Partition.mu guards it.
+// batches are applied. Machine.mu guards it.
 type overlay struct {
-	// term is the term in which the batches were prepared. If it is notLeading, the overlay is empty.
+	// term is the term in which the batches were prepared. If it is NotLeading, the overlay is empty.
 	term uint64
 	// end is the base offset of the next batch. Within a term only Abort lowers it.
 	end int64
@@ -25,14 +25,14 @@ type overlay struct {
 	// Invariant: it has exactly the producers that inFlight lists, except during Prepare.
 	producers map[int64]*pendingProducer
 	// owners has the proposals of the idempotent batches in flight, by base offset, so that retries can join them.
-	owners map[int64]*produceProposal
+	owners map[int64]*Batch
 	// last lets Abort take the last Prepare back.
 	last undo
 
 	// begun has the numbers of the open transactions that began in this term, by producer. The log
 	// does not hold them.
 	begun map[int64]int64
-	// mirrorChanges says that a commandMirror is in flight.
+	// mirrorChanges says that a CommandMirror is in flight.
 	mirrorChanges bool
 }
 
@@ -44,7 +44,7 @@ type pendingProducer struct {
 
 // preparedEntry is an entry of batches that was prepared and has yet to be applied.
 type preparedEntry struct {
-	data      *byte   // the address of the entry's data, by which Partition.prepared recognizes the entry
+	data      *byte   // the address of the entry's data, by which Machine.PreparedHere recognizes the entry
 	size      int     // in bytes
 	end       int64   // offset after its last record
 	producers []int64 // the producer id of each idempotent batch
@@ -54,7 +54,7 @@ type preparedEntry struct {
 // undo is the state that Abort needs to take the last Prepare back.
 type undo struct {
 	valid  bool            // Prepare has returned an entry, which was not aborted yet
-	mirror bool            // the entry is a commandMirror
+	mirror bool            // the entry is a CommandMirror
 	end    int64           // overlay.end before the entry
 	saved  []savedProducer // in the order changed
 }
@@ -66,9 +66,9 @@ type savedProducer struct {
 
 func (o *overlay) reset(term uint64, end int64) {
 	*o = overlay{term: term, end: end}
-	if term != notLeading {
+	if term != NotLeading {
 		o.producers = make(map[int64]*pendingProducer)
-		o.owners = make(map[int64]*produceProposal)
+		o.owners = make(map[int64]*Batch)
 		o.begun = make(map[int64]int64)
 	}
 }
@@ -102,32 +102,32 @@ func (o *overlay) forget(e *preparedEntry) {
 }
 
 // producer returns the state of a producer, batches in flight included, or nil.
-func (p *Partition) producer(id int64) *producers.Producer {
-	if q := p.overlay.producers[id]; q != nil {
+func (m *Machine) producer(id int64) *producers.Producer {
+	if q := m.overlay.producers[id]; q != nil {
 		return &q.Producer
 	}
-	return p.applied.producers.Get(id)
+	return m.applied.Producers.Get(id)
 }
 
 // remember adds an accepted batch to the overlay and to its entry.
-func (p *Partition) remember(pr *produceProposal, e *preparedEntry) {
-	h := &pr.header
-	producer := p.pending(h.ProducerID, h.ProducerEpoch, pr.base, e)
+func (m *Machine) remember(b *Batch, e *preparedEntry) {
+	h := &b.Header
+	producer := m.pending(h.ProducerID, h.ProducerEpoch, b.Base, e)
 	beginsTransaction := producer.Write(h)
 	if beginsTransaction {
-		p.overlay.begun[h.ProducerID] = pr.txn.Number
+		m.overlay.begun[h.ProducerID] = b.Transaction.Number
 	}
-	p.overlay.owners[pr.base] = pr
+	m.overlay.owners[b.Base] = b
 }
 
 // pending returns a producer in the overlay, to be changed by the batch at base, which is added to
 // the entry.
-func (p *Partition) pending(id int64, epoch int16, base int64, e *preparedEntry) *producers.Producer {
-	o := &p.overlay
+func (m *Machine) pending(id int64, epoch int16, base int64, e *preparedEntry) *producers.Producer {
+	o := &m.overlay
 	pending := o.producers[id]
 	if pending == nil {
 		pending = &pendingProducer{Producer: producers.New(id, epoch)}
-		if applied := p.applied.producers.Get(id); applied != nil {
+		if applied := m.applied.Producers.Get(id); applied != nil {
 			pending.Producer = *applied
 		}
 		o.producers[id] = pending
@@ -140,27 +140,27 @@ func (p *Partition) pending(id int64, epoch int16, base int64, e *preparedEntry)
 	return &pending.Producer
 }
 
-// prepared says whether an entry's bytes are the very ones that this replica has checked and
+// PreparedHere says whether an entry's bytes are the very ones that this replica has checked and
 // prepared in the entry's term, and that have been in memory since. Their CRC need not be checked
 // again. Nothing else can be at that address while the overlay refers to it.
-func (p *Partition) prepared(e *raftpb.Entry) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (m *Machine) PreparedHere(e *raftpb.Entry) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 
-	if p.overlay.term != e.GetTerm() || len(p.overlay.inFlight) == 0 {
+	if m.overlay.term != e.GetTerm() || len(m.overlay.inFlight) == 0 {
 		return false
 	}
-	oldest := &p.overlay.inFlight[0]
+	oldest := &m.overlay.inFlight[0]
 	return oldest.data == &e.Data[0] && oldest.size == len(e.Data)
 }
 
-// Abort implements multiraft.StateMachine: raft has refused the entry of the last Prepare. Offsets
+// Abort takes the last Prepare back, because Raft has refused its entry. Offsets
 // and sequences return to their previous values.
-func (p *Partition) Abort() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (m *Machine) Abort() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 
-	o := &p.overlay
+	o := &m.overlay
 	if !o.last.valid {
 		return
 	}
@@ -178,8 +178,8 @@ func (p *Partition) Abort() {
 	}
 	o.inFlight = slices.Delete(o.inFlight, newest, newest+1)
 
-	// A producer may have several batches in the entry, so the oldest saved state is restored last. Its batches in other
-	// entries may have been applied since, so refs is counted down, and not restored.
+	// A producer may have several batches in the entry, so the oldest saved state is restored last. Its batches in
+	// other entries may have been applied since, so refs is counted down, and not restored.
 	for _, saved := range slices.Backward(o.last.saved) {
 		pending := o.producers[saved.id]
 		pending.Producer = saved.prev

@@ -1,4 +1,4 @@
-package partition
+package state
 
 import (
 	"fmt"
@@ -29,9 +29,9 @@ import (
 // then.
 
 const (
-	// earlyAge is how long a refused batch keeps batches with higher sequences from being accepted
+	// EarlyAge is how long a refused batch keeps batches with higher sequences from being accepted
 	// as the first one.
-	earlyAge = time.Minute
+	EarlyAge = time.Minute
 	// maxEarly bounds the producers whose refused batches a partition remembers. Other producers
 	// wait until some of these have succeeded.
 	maxEarly = 4096
@@ -48,7 +48,7 @@ type earlyBatch struct {
 type earlyBatches map[int64]earlyBatch
 
 // hasCapacity reports whether one more producer can be remembered. At the limit, it checks one of
-// the entries, and deletes it if it is older than earlyAge.
+// the entries, and deletes it if it is older than EarlyAge.
 func (e *earlyBatches) hasCapacity(now time.Time) bool {
 	if *e == nil {
 		*e = earlyBatches{}
@@ -57,7 +57,7 @@ func (e *earlyBatches) hasCapacity(now time.Time) bool {
 		return true
 	}
 	for id, b := range *e {
-		if now.Sub(b.since) > earlyAge {
+		if now.Sub(b.since) > EarlyAge {
 			delete(*e, id)
 		}
 		break
@@ -82,7 +82,7 @@ func (e *earlyBatches) check(h *record.Header, clk clock.Clock) error {
 	now := clk.Now()
 	first, known := (*e)[h.ProducerID]
 	same := known && first.epoch == h.ProducerEpoch
-	lowest := !same || sequenceBefore(h.BaseSequence, first.sequence) || now.Sub(first.since) > earlyAge
+	lowest := !same || sequenceBefore(h.BaseSequence, first.sequence) || now.Sub(first.since) > EarlyAge
 	switch {
 	case same && h.BaseSequence == first.sequence, lowest && h.BaseSequence == 0:
 		delete(*e, h.ProducerID)
@@ -90,5 +90,6 @@ func (e *earlyBatches) check(h *record.Header, clk clock.Clock) error {
 	case lowest && (known || e.hasCapacity(now)):
 		(*e)[h.ProducerID] = earlyBatch{h.ProducerEpoch, h.BaseSequence, now}
 	}
-	return fmt.Errorf("%w: producer %d is not known here, and this batch begins with sequence %d", ErrEarlyBatch, h.ProducerID, h.BaseSequence)
+	return fmt.Errorf("%w: producer %d is not known here, and this batch begins with sequence %d",
+		ErrEarlyBatch, h.ProducerID, h.BaseSequence)
 }
