@@ -28,7 +28,6 @@ var borrowed = map[string]bool{
 	"server: o.parts":        true, // output.all
 	"server: o.buffersArray": true, // net.Buffers clears what it has written
 	"record: buf.headers":    true, // eachRecord clears them
-	"multiraft: m.Entries":   true, // raft's
 	"segment: l.segs":        true, // readers may have the slice
 	"wal: g.tail":            true, // releaseEntries clears them
 	"typed: v.Items":         true, // Decoder.Release drops them all after 1 MiB

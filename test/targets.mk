@@ -25,7 +25,7 @@ conformance-recorded: ## the long tests of client-visible behavior: Kafka's reco
 	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
 
 RACE = CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m
-RACE_PACKAGES = $(addprefix ./internal/,storage/wal storage/segment/files raft/transport raft/multiraft coord kafka/broker)
+RACE_PACKAGES = $(addprefix ./internal/,storage/wal storage/segment/files raft/transport raft/multiraft/... coord kafka/broker)
 RACE_CLUSTERS = CloseUnderLoadLosesNothing|PartitionMovesUnderLoad|TransactionsAreThereWholeOrNotAtAll|ShareConsumersFinishAllJobsThroughFailovers|ConsumerGroupRebalancesAndSurvivesItsCoordinator
 race: ## the race detector on the packages with goroutines; BRIEF=1 on the server's core and a few clusters
 ifdef BRIEF

@@ -24,7 +24,7 @@ func TestABacklogWaitsBeforeItIsProposed(t *testing.T) {
 			c.propose(leader, values[i])
 			c.settle()
 		}
-		if n := r.waiters.count(); n != 2 {
+		if n := r.waiters.Count(); n != 2 {
 			t.Errorf("%d entries are in flight", n)
 		}
 		if transfers { // The backlog must reach the next leader, because producers with acks=0 do not retry.
@@ -99,26 +99,6 @@ func TestPulsesMeasureTheRoundTrip(t *testing.T) {
 	here.decode(400*ms, make([]byte, pulseBytes-1)) // A short pulse is ignored.
 	if len(there.roundTrips) != 0 || len(here.roundTrips) != 1 || here.roundTrips[0] != 30*ms || here.sync != 7*ms || here.backlog != ms {
 		t.Errorf("here %+v, there %+v", here, there)
-	}
-}
-
-func TestWhichAppendsTellAnUnreadFollowerTheCommitIndex(t *testing.T) {
-	small := &raftpb.Entry{Data: []byte("x")}
-	for name, c := range map[string]struct {
-		entries []*raftpb.Entry
-		tells   bool
-	}{
-		"small entries":       {[]*raftpb.Entry{small, small}, false},
-		"a large entry":       {[]*raftpb.Entry{{Data: make([]byte, bulkApplyBytes)}}, true},
-		"a notice":            {nil, true},
-		"a confirmation":      {[]*raftpb.Entry{small, {}}, true},
-		"a membership change": {[]*raftpb.Entry{small, {Type: raftpb.EntryConfChangeV2.Enum(), Data: []byte("x")}}, true},
-	} {
-		n := notices{unread: []unreadFollower{{id: 2}}}
-		m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), To: new(uint64(2)), Commit: new(uint64(5)), Entries: c.entries}
-		if n.withholdCommit(m); (m.GetCommit() == 5) != c.tells {
-			t.Errorf("%s: the commit index is %d", name, m.GetCommit())
-		}
 	}
 }
 

@@ -2,12 +2,13 @@ package multiraft
 
 import (
 	"errors"
-	"fmt"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/caching"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/roster"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -75,30 +76,17 @@ type LocalKeeper interface {
 	LocalFor(index uint64) []byte
 }
 
-// Cacher says which entries of a StateMachine may be acknowledged before they are synced
-// (caching.go). The shard calls it.
-type Cacher interface {
-	// SyncWithin returns how long an entry may stay unsynced, 0 if it must be synced before it is
-	// acknowledged.
-	SyncWithin(data []byte) time.Duration
-	// UncleanElections says whether a leader may be elected without the voters that are
-	// unavailable, although only they may still have acknowledged entries.
-	UncleanElections() bool
-	// MayHaveLost says that this replica leads term, perhaps without entries that were
-	// acknowledged. All earlier entries are applied, and LeaderReady follows at once.
-	MayHaveLost(term uint64)
+// ReaderAware is implemented by a StateMachine that need not be current on every follower.
+type ReaderAware interface {
+	// Unread says that nobody reads this replica while it follows. The shard calls it.
+	Unread() bool
 }
 
+// Cacher says which entries of a StateMachine may be acknowledged before they are synced.
+type Cacher = caching.Cacher
+
 // Proposal is a caller's request to add data to the log of a Raft group.
-type Proposal interface {
-	// Size returns the bytes that it adds to an entry.
-	Size() int
-	// Done is called exactly once, and must not block. nil means that the entry was applied here.
-	// ErrUnknownOutcome means that the proposal may be in the log. With any other error of this
-	// package it is certainly not there. All other errors are those with which Prepare refuses a
-	// proposal.
-	Done(err error)
-}
+type Proposal = proposals.Proposal
 
 // Delaying is implemented by a StateMachine that keeps proposals for a while before it enqueues them.
 type Delaying interface {
@@ -107,50 +95,26 @@ type Delaying interface {
 	ReleaseDelayed() (released bool)
 }
 
-// AdmittedProposal is a Proposal that may have passed a limit of its caller's long ago.
-type AdmittedProposal interface {
-	// Admitted says that Config.MaxQueuedBytes must not reject the proposal.
-	Admitted() bool
-}
+// AdmittedProposal is a Proposal that Config.MaxQueuedBytes may not apply to.
+type AdmittedProposal = proposals.AdmittedProposal
 
 // Peer is a replica on another node.
-type Peer struct {
-	Node    int32
-	Group   uint64
-	Self    uint64 // the id of the replica that sends to the Peer
-	Replica uint64 // the id of the Peer
-	// Throttleable says that traffic to the Peer may be throttled, because this replica leads and
-	// commits entries without waiting for the Peer. It is only set in the Receive of a
-	// transport.KindDeltaRequest.
-	Throttleable bool
-	// Congested says that earlier messages to the Peer may still be on their way: its send queue is not empty, and none
-	// was lost since its last request. It is set where Throttleable is.
-	Congested bool
-	sender    Sender
-}
-
-// Send sends a message to the peer. It may be lost.
-func (p Peer) Send(kind transport.Kind, body []byte) {
-	p.sender.Send(p.Node, transport.Envelope{Kind: kind, Group: p.Group, From: p.Self, To: p.Replica, Body: body})
-}
+type Peer = roster.Peer
 
 // NewPeer makes a Peer. Outside of this package it is for tests that drive a StateMachine without a
 // Service.
 func NewPeer(node int32, raftGroup, self, replica uint64, s Sender) Peer {
-	return Peer{Node: node, Group: raftGroup, Self: self, Replica: replica, sender: s}
+	return roster.NewPeer(node, raftGroup, self, replica, s)
 }
 
-// Sender sends envelopes to nodes: a transport.Client, or a simulated network. Send never blocks.
-// An envelope that can't be sent is dropped, and reported through Service.HandleDropped.
-type Sender interface {
-	Send(node int32, env transport.Envelope)
-}
+// Sender sends envelopes to nodes. It reports those that it drops through Service.HandleDropped.
+type Sender = roster.Sender
 
 var (
 	// ErrNotLeader means that this replica does not lead, and that the proposal is not in the log.
-	ErrNotLeader = errors.New("not the leader")
+	ErrNotLeader = proposals.ErrNotLeader
 	// ErrUnknownOutcome means that it is not known whether the proposal is in the log.
-	ErrUnknownOutcome = errors.New("outcome unknown")
+	ErrUnknownOutcome = proposals.ErrUnknownOutcome
 	// ErrOverloaded means that too many proposals are queued, and that this one is not in the log.
 	ErrOverloaded = errors.New("too many bytes in flight")
 	// ErrStopped means that the replica or the node is stopping, and that the proposal is not in
@@ -161,22 +125,7 @@ var (
 )
 
 // NotLeaderError is an ErrNotLeader that names the leader as far as it is known.
-type NotLeaderError struct {
-	Group      uint64
-	Term       uint64
-	LeaderNode int32 // -1 when unknown
-}
-
-// Error implements error.
-func (e *NotLeaderError) Error() string {
-	if e.LeaderNode < 0 {
-		return fmt.Sprintf("not the leader of group %d (term %d, leader unknown)", e.Group, e.Term)
-	}
-	return fmt.Sprintf("not the leader of group %d (term %d): node %d is", e.Group, e.Term, e.LeaderNode)
-}
-
-// Is makes errors.Is(err, ErrNotLeader) true.
-func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
+type NotLeaderError = proposals.NotLeaderError
 
 // Member says which node a replica is on.
 type Member = leadership.Member

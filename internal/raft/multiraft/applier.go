@@ -78,7 +78,7 @@ func (a *applier) apply(t *applyTask) {
 	for i := range t.entries {
 		e := t.entries[i]
 		if e.GetType() != raftpb.EntryNormal {
-			r.confPosted.Store(e.GetIndex())
+			r.confs.Posted(e.GetIndex())
 			r.shard.post(event{replica: r, kind: evConf, entry: e})
 		} else if len(e.Data) == 0 {
 			noopTerm = e.GetTerm()
@@ -93,7 +93,7 @@ func (a *applier) apply(t *applyTask) {
 	}
 
 	r.applied.Store(last)
-	r.waiters.applied(t.entries)
+	r.waiters.Applied(t.entries)
 	r.shard.post(event{replica: r, kind: evApplied, local: t.responses, index: last, noopTerm: noopTerm})
 }
 
@@ -109,6 +109,6 @@ func (a *applier) install(t *applyTask) {
 	}
 
 	r.applied.Store(metadata.GetIndex())
-	r.waiters.covered(metadata.GetIndex(), metadata.GetTerm())
+	r.waiters.Covered(metadata.GetIndex(), metadata.GetTerm())
 	r.shard.post(event{replica: r, kind: evInstalled, local: t.responses, index: metadata.GetIndex()})
 }

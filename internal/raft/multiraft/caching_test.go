@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/caching"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -86,7 +88,7 @@ func (c *cachedCluster) killProcess(id int32) {
 
 func (c *cachedCluster) wantNoLeader() {
 	c.t.Helper()
-	for range 3 * uncleanAfter * 10 {
+	for range 3 * caching.UncleanAfter * 10 {
 		c.tick(1)
 		for _, id := range c.order {
 			if !c.nodes[id].down && c.replica(id).IsLeader() {
@@ -148,7 +150,7 @@ func TestAfterAnUncleanElectionTheReplicaThatRemembersIsFenced(t *testing.T) {
 	c.cacher.unclean = true
 	c.forget(c.with)
 	c.cut = func(from, to int32, _ *transport.Envelope) bool { return from == c.lead || to == c.lead }
-	c.tick(3 * uncleanAfter * 10)
+	c.tick(3 * caching.UncleanAfter * 10)
 	c.mustPropose(c.leader(), "later")
 	if got := c.sm(c.leader()).list(); !slices.Equal(got, []string{"synced", "later"}) || c.cacher.lossy != 1 {
 		t.Errorf("the leader has %q; %d reports of a loss", got, c.cacher.lossy)
@@ -227,7 +229,7 @@ func TestASnapshotCoversNoEntryThatTheLeaderCanForget(t *testing.T) {
 	c.cut = func(_, to int32, env *transport.Envelope) bool {
 		return to == c.without && env.Kind != transport.KindPulse
 	}
-	c.outgrowFrom(c.lead, c.replica(c.without).commit.Load()+1)
+	c.outgrowFrom(c.lead, c.replica(c.without).journal.Commit()+1)
 	c.mustPropose(c.lead, cached)
 	c.mustPropose(c.lead, cached)
 	var offered uint64
@@ -237,7 +239,7 @@ func TestASnapshotCoversNoEntryThatTheLeaderCanForget(t *testing.T) {
 		}
 		return offered != 0
 	}
-	for i := 0; offered == 0 && i < 2*snapshotTimeout; i++ {
+	for i := 0; offered == 0 && i < 2*followers.SnapshotTimeout; i++ {
 		c.tick(1)
 	}
 	c.nodes[c.lead].down = true

@@ -9,7 +9,7 @@ import (
 // of all replicas can make them forget that a membership change is committed, because a commit
 // index alone is not written. Then the replicas that have left would be needed again, although they
 // may have been deleted. The test uses an ordinary entry, because replicas write the commit index
-// of a membership change themselves (saveCommit).
+// of a membership change themselves (journal.Writer.MustSave).
 func TestAConfirmedConfigurationSurvivesThePowerOfAll(t *testing.T) {
 	for _, confirm := range []bool{false, true} {
 		c := newCluster(t, 3)

@@ -1,13 +1,8 @@
 package multiraft
 
 import (
-	"fmt"
 	"testing"
 	"time"
-
-	"go.etcd.io/raft/v3/raftpb"
-
-	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 func TestAllowedLatency(t *testing.T) {
@@ -33,21 +28,5 @@ func TestAllowedLatency(t *testing.T) {
 		if base, backlog := allowedLatency(c.nodes[0], c.nodes[1:]); base != c.base || backlog != c.backlog {
 			t.Errorf("%s: got %v and %v, want %v and %v", c.name, base, backlog, c.base, c.backlog)
 		}
-	}
-}
-
-func TestPartsOfAWriteCommitOnlyTheirOwnEntries(t *testing.T) {
-	w := wal.Write{HardState: &raftpb.HardState{Term: new(uint64(1)), Commit: new(uint64(4))}, Done: func(error) {}}
-	for i, size := range []int{20, 5, 5, 5, 1} {
-		w.Entries = append(w.Entries, &raftpb.Entry{Index: new(uint64(i + 1)), Data: make([]byte, size)})
-	}
-
-	var got string
-	splitWrite(w, 10, func(part wal.Write) {
-		got += fmt.Sprintf("[%d+%d commit %d %v]", part.Entries[0].GetIndex(), len(part.Entries), part.HardState.GetCommit(), part.Done != nil)
-	})
-
-	if want := "[1+1 commit 1 false][2+2 commit 3 false][4+2 commit 4 true]"; got != want {
-		t.Errorf("got %s, want %s", got, want)
 	}
 }

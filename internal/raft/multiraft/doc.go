@@ -10,7 +10,8 @@
 //	                      └──── responses ◄──────────────────┴─► applier  (StateMachine.Apply → waiters)
 //
 // To follow a proposal, read propose.go, ready.go, output.go and applier.go in this order. shard.go and drive.go
-// deliver the events between them. replica.go states the invariants of the indexes.
+// deliver the events between them. replica.go states the invariants of the indexes. A replica's state is in the
+// packages below this one, which docs/internals/architecture.md shows in one picture.
 //
 // These terms are used throughout:
 //   - A fenced replica takes no further part in its Raft group, because of corruption or a broken
@@ -21,7 +22,7 @@
 //     describes this replica's own files, and is not replicated.
 //   - The no-op is the empty entry that a new leader commits first. The leader is ready once it has applied it.
 //   - A waiter holds the callbacks that wait for the outcome of a proposed entry.
-//   - A cached entry was acknowledged before its fsync, so a power failure can lose it (caching.go).
+//   - A cached entry was acknowledged before its fsync, so a power failure can lose it (package caching).
 //   - An idle Raft group sleeps: it gets no ticks and sends no heartbeats (sleep.go). Pulses, which are heartbeats
 //     between nodes, detect failures meanwhile.
 //   - To stage a snapshot is to fetch the data that it describes, before the snapshot is installed (snapshot.go).

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"runtime/debug"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -18,8 +16,8 @@ import (
 // A replica is fenced for one of these reasons:
 //   - Its log was corrupt when the replica was registered (shard.start), or is found corrupt later
 //     (Quarantine).
-//   - Its log has lost entries that the replica has acknowledged (hasLostEntries).
-//   - Its log has committed entries that the other replicas have lost (history.diverges).
+//   - Its log has lost entries that the replica has acknowledged (lineage.Checker).
+//   - Its log has committed entries that the other replicas have lost (lineage.Checker).
 //   - The log refuses its writes (logRefused).
 //   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
 
@@ -83,7 +81,7 @@ func (r *Replica) fence(err error) {
 		return
 	}
 	r.logger.Error("replica fenced: it takes no further part in its group", "error", err, "applied", r.applied.Load())
-	r.waiters.abandon()
+	r.waiters.Abandon()
 	r.shard.post(event{replica: r, kind: evFunc}) // wakes the shard, which refuses the queued requests
 	if f := r.svc.cfg.OnFence; f != nil {
 		f(r, err)
@@ -128,26 +126,9 @@ func (r *Replica) quarantineTick() {
 	}
 }
 
-// hasLostEntries fences this replica, and returns true, if a heartbeat shows that it has
-// acknowledged more entries than its log has. A leader's heartbeat names an index that is committed
-// and that this replica has acknowledged.
-//
-// Recovery after a restart can't tell a corrupt end of the log from a write that a power cut
-// interrupted. So this corruption is found only here. The lost entries may have been committed
-// because this replica acknowledged them. If it voted, a candidate without them could win.
-func (r *Replica) hasLostEntries(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgHeartbeat || m.GetTerm() < r.hard.GetTerm() {
-		return false
-	}
-	last, err := r.store.LastIndex()
-	if err != nil || m.GetCommit() <= last {
-		return false
-	}
-	reason := fmt.Sprintf("the log ends at index %d, although this replica has acknowledged all entries up to %d to the leader of term %d",
-		last, m.GetCommit(), m.GetTerm())
-	// The corruption is recorded in the log, because after a restart there may be no leader to show
-	// it again.
+// fenceAsDamaged fences the replica because a leader's message shows that its log can't be trusted. That is recorded in
+// the log, because after a restart there may be no leader to show it again.
+func (r *Replica) fenceAsDamaged(reason string) {
 	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
 	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
-	return true
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
 )
 
 // A handover need not begin at a tick. What has gathered before it must reach the followers too.
@@ -18,7 +19,9 @@ func TestGatheredProposalsSurviveAHandoverBetweenTicks(t *testing.T) {
 			c.tick(60)
 			c.mustPropose(old, "before")
 			c.noLog[old] = true
-			c.replica(old).overdue = !gathering
+			if !gathering {
+				c.replica(old).queue.SetUrgency(proposals.Overdue)
+			}
 			var outcomes []*outcome
 			for i := range 200 {
 				outcomes = append(outcomes, c.propose(old, fmt.Sprint(i)))

@@ -5,26 +5,9 @@ import (
 	"fmt"
 	"testing"
 	"time"
-)
 
-func TestWhenProposalsGather(t *testing.T) {
-	for name, c := range map[string]struct {
-		pipeline
-		want bool
-	}{
-		"idle":                          {pipeline{}, false},
-		"one entry is being written":    {pipeline{entries: 1, writing: true}, false},
-		"the log is behind":             {pipeline{entries: 2, writing: true}, true},
-		"the applier is behind":         {pipeline{entries: 2, applying: true}, true},
-		"only the followers are behind": {pipeline{entries: 100}, false},
-		"a tick has come":               {pipeline{entries: 2, writing: true, overdue: true}, false},
-		"enough has gathered":           {pipeline{entries: 2, writing: true, queuedBytes: gatherBytes}, false},
-	} {
-		if got := c.gathers(); got != c.want {
-			t.Errorf("%s: gathers is %v", name, got)
-		}
-	}
-}
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
+)
 
 func TestProposalsBehindASlowLogShareAnEntry(t *testing.T) {
 	c := newCluster(t, 3)
@@ -39,7 +22,7 @@ func TestProposalsBehindASlowLogShareAnEntry(t *testing.T) {
 	}
 	c.noLog[leader] = false
 	c.settle() // without a tick
-	if entries := c.replica(leader).AppliedIndex() - before; entries != gatherFrom+1 {
+	if entries := c.replica(leader).AppliedIndex() - before; entries != proposals.GatherFrom+1 {
 		t.Errorf("%d proposals made %d entries", len(values), entries)
 	}
 	c.expect(values...)

@@ -42,7 +42,7 @@ func (sh *shard) hold(hold int64) {
 		}
 		// The waiters are read before the applied index. The applier raises that index before it removes an entry's
 		// waiter, so this order misses no entry.
-		unapplied := r.waiters.lastIndex(v.term)
+		unapplied := r.waiters.LastIndex(v.term)
 		sm.Held(hold, v.term, max(unapplied, r.applied.Load()))
 	}
 }
@@ -50,17 +50,17 @@ func (sh *shard) hold(hold int64) {
 func (sh *shard) release() {
 	sh.holds = false
 	for _, r := range sh.replicas {
-		if len(r.queue) > 0 {
+		if r.queue.HasData() {
 			sh.activate(r)
 		}
 	}
 }
 
-// held reports whether the replica's proposals wait for a release.
-func (r *Replica) held() bool {
-	if !r.shard.holds {
+// pauses reports whether the proposals of a state machine wait for a release.
+func (sh *shard) pauses(sm StateMachine) bool {
+	if !sh.holds {
 		return false
 	}
-	_, holdable := r.sm.(Holdable)
+	_, holdable := sm.(Holdable)
 	return holdable
 }

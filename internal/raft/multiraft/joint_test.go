@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/membership"
 )
 
 // A committed membership change stays committed after a restart. Raft uses the configuration that
@@ -57,7 +59,7 @@ func TestMembershipChangesKeepTheirStoredBytes(t *testing.T) {
 		"08001204080010071a0178": {Changes: addVoter, Context: []byte("x")},
 		"0802120408001007":       {Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: addVoter},
 	} {
-		data, err := encodeConfChange(change)
+		data, err := membership.Encode(change)
 		if got := hex.EncodeToString(data); got != want || err != nil {
 			t.Errorf("%v is stored as %s (%v), want %s", change, got, err, want)
 		}

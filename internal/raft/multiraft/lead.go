@@ -1,13 +1,14 @@
 package multiraft
 
 import (
-	"slices"
-
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/succession"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -26,9 +27,18 @@ func (r *Replica) TransferFor(why leadership.Reason, node int32) {
 
 // TransferTo transfers the leadership to a replica during a reassignment, as TransferLeadership does to a node.
 func (r *Replica) TransferTo(replica uint64) {
-	if node, ok := r.nodeOf(replica); ok {
+	if node, ok := r.roster.NodeOf(replica); ok {
 		r.TransferFor(leadership.Reassignment, node)
 	}
+}
+
+// HandOver transfers the leadership because this node is stopping. The replica on node gets it if it is eligible and no
+// other is ahead of it. Otherwise, or if node is -1, the most advanced replica that can be reached does.
+func (r *Replica) HandOver(node int32) {
+	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
+		r.succession.Name(r.roster.VoterOn(node, r.confs.Current().GetVoters()))
+		r.act(r.lead.TransferAsked(r.observe(), noNode, leadership.Shutdown))
+	}})
 }
 
 // StepDown ends the leadership of a corrupt replica that can't be repaired while it leads. It is needed if the only
@@ -45,17 +55,21 @@ func (r *Replica) StepDown() {
 // resign is StepDown on the shard.
 func (r *Replica) resign() {
 	st := r.rn.BasicStatus()
-	if st.RaftState != raft.StateLeader || r.resigning != nil {
+	if st.RaftState != raft.StateLeader || r.succession.Resigning() {
 		return
 	}
-	for _, p := range r.progress() {
-		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.GetCommit() {
-			r.proposeAll()
-			r.resigning = &resignation{term: st.GetTerm(), successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
-			r.resigning.advance(r)
-			return
-		}
+
+	o := r.observeFollowers()
+	o.Commit = st.GetCommit() // it may be ahead of the last Ready
+	successor, ok := r.followers.Successor(o)
+	if !ok {
+		return
 	}
+
+	r.flush(proposals.Final)
+	deadline := r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)
+	r.succession.Resign(st.GetTerm(), successor, deadline)
+	r.advanceResignation()
 }
 
 // resignIfLogHangs makes an outpaced leader whose log hangs step down, once the others have committed an entry without
@@ -64,53 +78,37 @@ func (r *Replica) resignIfLogHangs() {
 	if !r.svc.logHangs.Load() || !r.view.Load().isLeader || !r.observe().Outpaced() {
 		return
 	}
-	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
-	if slices.ContainsFunc(r.progress(), lacksCommitted) {
+	if own, ok := r.observeFollowers().Of(r.id); ok && own.Match < r.journal.Commit() {
 		r.resign()
 		return
 	}
 	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the others can commit.
 	// At most one such entry is proposed: either it stays uncommitted, or it is committed without this replica, which
 	// then resigns above.
-	if last, settled := r.settled(); !settled && last == r.commit.Load() {
+	if last, settled := r.settled(); !settled && last == r.journal.Commit() {
 		r.step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(r.id), Entries: []*raftpb.Entry{{}}})
 	}
 }
 
-// probeLog writes to an idle log if the leader has not applied the entry at due. A hung disk that
-// blocks the applier may stop all proposals, and only a write reveals that it hangs.
-func (r *Replica) probeLog(due uint64) {
-	if r.applied.Load() < due && r.svc.cfg.Log.Stalled() == 0 {
-		r.syncHardState()
-	}
-}
-
-// resignation is a StepDown under way.
-type resignation struct {
-	term, successor uint64
-	at              uint64 // the tick at which the leader stops waiting for the successor
-}
-
-// advance makes the leader step down once the successor has the whole log, or the wait has expired. It cancels the
-// resignation if that is no longer needed. g may be nil.
-func (g *resignation) advance(r *Replica) {
-	if g == nil {
+// advanceResignation makes the leader step down once succession.State says so.
+func (r *Replica) advanceResignation() {
+	if !r.succession.Resigning() {
 		return
 	}
+
 	st := r.rn.BasicStatus()
-	if !r.ineligible && !r.svc.logHangs.Load() || st.RaftState != raft.StateLeader || st.GetTerm() != g.term || st.LeadTransferee != raft.None {
-		r.resigning = nil
+	successor, stepsDown := r.succession.Advance(r.observeFollowers(), succession.Leader{
+		Leads: st.RaftState == raft.StateLeader, Term: st.GetTerm(), Transferring: st.LeadTransferee != raft.None,
+		Unfit: r.ineligible || r.svc.logHangs.Load(), LastIndex: r.log.LastIndex(),
+	})
+	if !stepsDown {
 		return
 	}
-	last, _ := r.settled()
-	complete := func(p Progress) bool { return p.Replica == g.successor && p.Match >= last }
-	if r.tickCount < g.at && !slices.ContainsFunc(r.progress(), complete) {
-		return
-	}
-	r.resigning = nil
-	r.announceStepDown()
+
+	r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
 	// Package raft has no call for this. An answer of a later term deposes a leader.
-	r.step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(g.successor), To: new(r.id), Term: new(st.GetTerm() + 1)})
+	laterTerm := st.GetTerm() + 1
+	r.step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(successor), To: new(r.id), Term: &laterTerm})
 }
 
 // SetIneligible sets whether this replica is ineligible to lead because of its state machine's
@@ -184,16 +182,20 @@ func (r *Replica) replaceLeader(node int32) {
 	if r.view.Load().leaderNode != node {
 		return
 	}
-	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
-		if r.succession.campaign == leadership.Timeout { // A transfer may have arrived just before.
-			r.succession.campaign = leadership.LeaderLost
-		}
-		r.act(d)
-		if !d.Do.Has(leadership.Campaign) {
-			r.answerEarlyPreVote()
-		}
-		r.shard.activate(r)
+
+	d := r.lead.LeaderGone(r.observe(), node)
+	if d.Do == leadership.Nothing {
+		return
 	}
+
+	r.succession.LeaderGone()
+	r.act(d)
+	if !d.Do.Has(leadership.Campaign) {
+		if early := r.succession.TakePreVote(); early != nil {
+			r.step(early) // to raft it is a delayed message
+		}
+	}
+	r.shard.activate(r)
 }
 
 // leadershipTick asks package leadership what to do at this tick, and does it. Usually that is to tick raft.
@@ -203,13 +205,13 @@ func (r *Replica) leadershipTick() {
 	o.LastIndex = last
 	o.Busy = !settled || r.busy()
 	o.WriteTicks = r.svc.writeTicks()
-	o.NeverSleeps = r.contacts != nil // the times of the followers' answers are recorded
+	o.NeverSleeps = r.followers.KeepsTimes()
 	d := r.lead.Tick(o)
 	if d.Do.Has(leadership.Campaign) {
 		r.logger.Warn("no leader for a long time: standing for election although others should lead",
 			"sound", !r.ineligible)
 	}
-	if r.act(d); r.sleep.asleep {
+	if r.act(d); r.sleep.Asleep() {
 		return
 	}
 	r.act(r.lead.AfterTick(r.observe()))
@@ -223,7 +225,7 @@ var roles = [...]leadership.Role{
 // observe returns the replica's situation. All replicas of a shard use the same memory for it, so
 // it holds until the shard's next call.
 func (r *Replica) observe() *leadership.Observation {
-	o, v, cs, st := &r.shard.observed, r.view.Load(), r.confs.last(), r.rn.BasicStatus()
+	o, v, cs, st := &r.shard.observed, r.view.Load(), r.confs.Current(), r.rn.BasicStatus()
 	*o = leadership.Observation{
 		Now: r.tickCount, Health: r.health(),
 		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
@@ -235,8 +237,8 @@ func (r *Replica) observe() *leadership.Observation {
 		return o
 	}
 
-	o.Successor = r.succession.named
-	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
+	o.Successor = r.succession.Named()
+	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
 		if id != r.id {
 			o.Others = append(o.Others, leadership.Progress{
 				Replica: id, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
@@ -252,7 +254,7 @@ func (r *Replica) act(d leadership.Decision) {
 	o := &r.shard.observed
 	peer := func(replica uint64) Peer {
 		node, _ := o.NodeOf(replica)
-		return r.peer(replica, node)
+		return r.roster.Peer(replica, node)
 	}
 	if d.Do.Has(leadership.WakeLeader) {
 		peer(o.Leader).Send(transport.KindWake, nil)
@@ -278,7 +280,7 @@ func (r *Replica) act(d leadership.Decision) {
 		}
 	}
 	if d.Do.Has(leadership.Depose) {
-		r.succession.campaign = leadership.Degraded
+		r.succession.Campaigns(leadership.Degraded)
 		// Package raft has no call for this. It is the message with which a leader transfers
 		// leadership.
 		r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(o.Leader), To: new(r.id), Term: new(o.Term)})
@@ -292,7 +294,7 @@ func (r *Replica) act(d leadership.Decision) {
 		}
 	}
 	if d.Do.Has(leadership.Sleep) {
-		body := sleepBody(o.Term, o.LastIndex)
+		body := quiet.Offer(o.Term, o.LastIndex)
 		for _, p := range o.Others {
 			if o.StateOf(p.Replica) == leadership.Alive {
 				peer(p.Replica).Send(transport.KindSleep, body)
@@ -327,19 +329,11 @@ func (r *Replica) beginTransfer(to uint64, why leadership.Reason) {
 // transferAfterProposals proposes the gathered proposals, or all of them, and then has raft transfer the leadership.
 func (r *Replica) transferAfterProposals(to uint64, why leadership.Reason, all bool) {
 	if all {
-		r.proposeAll()
+		r.flush(proposals.Final)
 	} else {
-		r.proposeGathered()
+		r.flush(proposals.Overdue)
 	}
 
-	r.succession.transfer = why
 	r.rn.TransferLeader(to)
-	r.transferring.Store(why.Planned())
-}
-
-// noteTransferEnd clears Status.Transferring once raft has finished or abandoned the transfer.
-func (r *Replica) noteTransferEnd() {
-	if r.transferring.Load() && r.rn.BasicStatus().LeadTransferee == raft.None {
-		r.transferring.Store(false)
-	}
+	r.succession.TransferBegan(why)
 }

@@ -16,7 +16,7 @@ func TestSlowApplyKeepsTheLeader(t *testing.T) {
 	l := c.leader()
 	c.mustPropose(l, "a")
 	c.expect("a")
-	term, commit := c.replica(l).Term(), c.replica(l).commit.Load()
+	term, commit := c.replica(l).Term(), c.replica(l).journal.Commit()
 	for _, id := range c.order {
 		c.noApply[id] = true
 	}

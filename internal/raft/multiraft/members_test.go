@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/caching"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -172,13 +173,13 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	c.noApply[1] = true
 	elect(1)
 	c.tick(2)
-	if r := c.replica(6); r.votes() || r.Status().Commit != end {
+	if r := c.replica(6); r.confs.Votes(r.id) || r.Status().Commit != end {
 		t.Fatalf("node 6 has not left at entry %d: %+v", end, r.Status())
 	}
 
 	var refusal []transport.Envelope
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if from == 6 && to == 2 && isVote(env.Raft) {
+		if from == 6 && to == 2 && caching.IsVote(env.Raft) {
 			refusal = []transport.Envelope{*env}
 		}
 		return to == 2 || to == 6 && from != 2
@@ -198,7 +199,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	c.stop(6)
 	c.mustPropose(c.leader(), "a")
 	c.expect("a")
-	if r := c.replica(2); r.Fenced() || r.isMember(replicaOf(6)) {
+	if r := c.replica(2); r.Fenced() || r.confs.Has(replicaOf(6)) {
 		t.Errorf("node 2 is fenced: %v; its members: %v", r.Fenced(), r.MemberIDs())
 	}
 }

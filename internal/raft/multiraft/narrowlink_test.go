@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -116,7 +117,7 @@ func TestASnapshotIsNotOfferedAgainWhileItIsQueued(t *testing.T) {
 		return true
 	}
 	c.restart(follower)
-	c.tick(4 * snapshotTimeout)
+	c.tick(4 * followers.SnapshotTimeout)
 	if offers != 1 {
 		t.Fatalf("%d offers are in the send queue, want 1", offers)
 	}

@@ -1,36 +1,18 @@
 package multiraft
 
 import (
-	"slices"
 	"sync"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Raft sends each follower the new commit index in a notice, an append without entries, which the follower answers. In
-// a group of three these are four messages for each entry. The next append with entries has the commit index too. So a
-// leader holds such a notice back for a moment, and sends it only if no append with entries has been sent by then.
-//
-// Followers apply entries up to twice noticeInterval later, and so do consumers that read from
-// followers. No acknowledgement waits for a notice.
-//
-// The notices for followers without consumers wait for the next tick, or are dropped (unread.go).
+// This file has the timer for the commit notices that leaders hold back (quiet.Notices). Followers apply entries up to
+// twice noticeInterval later, and so do consumers that read from followers.
 
 // noticeInterval is how often a shard looks for notices to send.
 const noticeInterval = 5 * time.Millisecond
-
-// notices holds appends without entries that a leader has not sent yet.
-type notices struct {
-	held   []*raftpb.Message // at most one for each follower
-	round  uint64            // noticeRounds.round when the first of them was held back
-	listed bool              // the replica is in noticeRounds.holding
-
-	unread     []unreadFollower
-	hurryUntil uint64 // before this tick, no follower counts as unread
-
-	tellAtOnce bool // RegisterOptions.TellAtOnce
-}
 
 // noticeTimer starts the rounds of all shards together, so that their notices share frames.
 type noticeTimer struct {
@@ -48,46 +30,34 @@ type noticeRounds struct {
 // hurryNotices lets all followers learn of commits soon, for one election timeout. A new voter needs that, because it
 // can't take the leadership before it knows that its membership change is committed.
 func (r *Replica) hurryNotices() {
-	r.notices.unread = nil
-	r.notices.hurryUntil = r.tickCount + uint64(r.svc.cfg.ElectionTicks)
-	if len(r.notices.held) > 0 {
-		r.listNotices()
+	needsTimer := r.notices.Hurry(r.tickCount + uint64(r.svc.cfg.ElectionTicks))
+	if needsTimer {
+		r.shard.listNotices(r)
 	}
 }
 
-// holdBack keeps m if it only has the commit index, which a later append can carry. It returns
-// whether it has kept m.
-func (r *Replica) holdBack(m *raftpb.Message) bool {
-	isNotice := m.GetType() == raftpb.MsgApp && len(m.Entries) == 0
-	if !isNotice || r.notices.tellAtOnce || !r.view.Load().ready {
-		return false
+// sendOrHold sends a message of a Ready, unless it is a notice that can wait.
+func (r *Replica) sendOrHold(m *raftpb.Message) {
+	var held, needsTimer bool
+	if r.view.Load().ready {
+		held, needsTimer = r.notices.Hold(m, r.shard.notices.round)
 	}
 
-	sh := r.shard
-	if len(r.notices.held) == 0 {
-		r.notices.round = sh.notices.round
+	switch {
+	case !held:
+		r.send(m)
+	case needsTimer:
+		r.shard.listNotices(r)
 	}
-	r.supersede(m.GetTo())
-	r.notices.held = append(r.notices.held, m)
-	if r.notices.unreadFollower(m.GetTo()) == nil {
-		r.listNotices()
-	}
-	return true
 }
 
-// listNotices has the timer send the held notices.
-func (r *Replica) listNotices() {
-	sh := r.shard
-	if !r.notices.listed {
-		r.notices.listed = true
+// listNotices has the timer send a replica's held notices.
+func (sh *shard) listNotices(r *Replica) {
+	if !r.listed.holding {
+		r.listed.holding = true
 		sh.notices.holding = append(sh.notices.holding, r)
 	}
 	sh.awaitNotices()
-}
-
-// supersede drops the held notice for a follower, because a newer append replaces it.
-func (r *Replica) supersede(follower uint64) {
-	r.notices.held = slices.DeleteFunc(r.notices.held, func(m *raftpb.Message) bool { return m.GetTo() == follower })
 }
 
 func (sh *shard) awaitNotices() {
@@ -129,12 +99,11 @@ func (sh *shard) sendNotices() {
 
 	holding := n.holding[:0]
 	for _, r := range n.holding {
-		recent := len(r.notices.held) > 0 && r.notices.round+1 == n.round
-		if recent {
+		if r.notices.HeldSince(n.round - 1) {
 			holding = append(holding, r)
 			continue
 		}
-		r.notices.listed = false
+		r.listed.holding = false
 		r.guard(r.sendHeldNotices)
 	}
 	clear(n.holding[len(holding):])
@@ -146,14 +115,38 @@ func (sh *shard) sendNotices() {
 }
 
 func (r *Replica) sendHeldNotices() {
-	held := r.notices.held
-	r.notices.held = nil
 	if r.halted() || !r.view.Load().isLeader {
-		return // the next leader sends its own notices
+		r.notices.Drop() // the next leader sends its own notices
+		return
 	}
-	for _, m := range held {
-		if !r.notices.leaveToHeartbeat(m) {
-			r.send(m)
+	for _, m := range r.notices.Take() {
+		r.send(m)
+	}
+}
+
+// RequestCommit asks the leader for the commit index, because this follower has got its first consumer. It does not
+// block. The request is a MsgReadIndex that raft never sees. If it is lost, the next heartbeat brings the commit index.
+func (r *Replica) RequestCommit() {
+	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
+		st := r.rn.BasicStatus()
+		follows := st.Lead != raft.None && st.Lead != r.id
+		if follows && st.GetCommit() < r.log.LastIndex() {
+			r.send(r.roster.Message(raftpb.MsgReadIndex, st.Lead, st.GetTerm()))
 		}
+	}})
+}
+
+// commitRequested responds to a follower's RequestCommit with the heartbeat that raft would send at the next tick.
+func (r *Replica) commitRequested(follower uint64) {
+	st := r.rn.BasicStatus()
+	if st.RaftState != raft.StateLeader {
+		return
+	}
+
+	r.hurryNotices() // Acknowledgements that are under way still say that nobody reads the follower.
+	if f, known := r.observeFollowers().Of(follower); known {
+		heartbeat := r.roster.Message(raftpb.MsgHeartbeat, follower, st.GetTerm())
+		heartbeat.Commit = new(min(st.GetCommit(), f.Match))
+		r.send(heartbeat)
 	}
 }

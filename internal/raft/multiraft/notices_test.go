@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -17,7 +18,7 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 			c := newCluster(t, 3)
 			l := c.leader()
 			for _, id := range c.order {
-				c.replica(id).notices.tellAtOnce = atOnce
+				c.replica(id).notices = quiet.NewNotices(atOnce)
 			}
 			empty, full := 0, 0
 			c.seen = func(_, _ int32, env *transport.Envelope) {
@@ -54,32 +55,6 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A follower that was sent nothing since gets its notice, while another one has been told by an
-// append.
-func TestNoticesAreKeptForEachFollower(t *testing.T) {
-	c := newCluster(t, 3)
-	r := c.replica(c.leader())
-	app := func(to, commit uint64, entries ...*raftpb.Entry) *raftpb.Message {
-		return &raftpb.Message{Type: raftpb.MsgApp.Enum(), To: new(to), Commit: new(commit), Entries: entries}
-	}
-	if r.holdBack(app(1, 5, &raftpb.Entry{})) || r.holdBack(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: new(uint64(1))}) {
-		t.Error("a message was held back that says more than what is committed")
-	}
-	for _, m := range []*raftpb.Message{app(1, 5), app(2, 5), app(1, 6)} {
-		if !r.holdBack(m) {
-			t.Fatalf("%+v was not held back", m)
-		}
-	}
-	if got := fmt.Sprint(r.notices.held[0].GetTo(), r.notices.held[0].GetCommit(), r.notices.held[1].GetTo(), r.notices.held[1].GetCommit(), len(r.notices.held)); got != "2 5 1 6 2" {
-		t.Errorf("held back: %s", got)
-	}
-	r.supersede(2)
-	if len(r.notices.held) != 1 || r.notices.held[0].GetTo() != 1 {
-		t.Errorf("held back: %+v", r.notices.held)
-	}
-	r.notices.held = nil
 }
 
 func TestUnreadFollowersWaitForAHeartbeat(t *testing.T) {

@@ -147,13 +147,13 @@ func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 			continue
 		}
 		r.guard(func() {
-			slept := r.sleep.asleep && slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Node == node })
+			slept := r.sleep.Asleep() && slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Node == node })
 			switch {
 			case state == leadership.Down:
 				if slept {
 					r.wake()
 				}
-				r.failSnapshots(node)
+				r.failSnapshots(r.followers.NodeDown(node))
 				r.replaceLeader(node)
 			case slept && was == leadership.Alive: // it hangs
 				r.wake()

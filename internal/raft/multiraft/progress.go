@@ -1,79 +1,60 @@
 package multiraft
 
 import (
-	"cmp"
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/caching"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/lineage"
 )
 
 // Progress is how far a replica has come, as the leader of its Raft group sees it.
-type Progress struct {
-	Member
-	// Match is the last index known to be on the replica's disk.
-	Match   uint64
-	Learner bool
-	// Active says that the leader has heard from the replica within the last election timeout.
-	Active bool
-	// Lags says that the replica lacks an entry that was committed up to an election timeout ago.
-	Lags bool
-	// Ineligible says that the replica has reported not to be able to serve everything. It would
-	// refuse the leadership.
-	Ineligible bool
-	// Damaged says that the replica's records or its log are known to be corrupt.
-	Damaged bool
-	// CopyFails says that the replica failed to receive a snapshot, for example for lack of disk space, and has not
-	// received one since.
-	CopyFails bool
-	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the
-	// replica is known to have had everything that the leader had (KIP-836). Both are zero if that
-	// has not happened in this term, or without RegisterOptions.KeepTimes.
-	Heard, CaughtUp time.Time
-}
+type Progress = followers.Progress
 
-// contact is a leader's record of a follower's answers.
-type contact struct {
-	heard, caughtUp time.Time
-	end             uint64 // the leader's last index at heard
-}
+// observeFollowers returns raft's knowledge of the group's members, which is empty until the replica is open. All
+// replicas of a shard use the same memory for it, so it holds until raft is stepped, or until the shard's next call.
+func (r *Replica) observeFollowers() *followers.Observation {
+	o := &r.shard.observedFollowers
+	v := r.view.Load()
+	*o = followers.Observation{
+		Now: r.tickCount, Term: v.term, Commit: r.journal.Commit(), Leads: v.isLeader,
+		LogHangs: r.svc.logHangs.Load(), Conf: r.confs.Current(), Replicas: o.Replicas[:0],
+	}
+	if r.rn == nil {
+		return o
+	}
 
-// recordContact records the time of a follower's answer, and until when the follower had caught up:
-//   - It has everything that the leader has: until now.
-//   - It has only the entries that the leader had at the previous answer: until that answer.
-func (r *Replica) recordContact(m *raftpb.Message) {
-	if r.contacts == nil {
-		return
-	}
-	if st := r.rn.BasicStatus(); st.RaftState != raft.StateLeader || m.GetTerm() != st.GetTerm() {
-		return
-	}
-	var match, end uint64
-	known := false
-	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
-		switch id {
-		case m.GetFrom():
-			match = pr.Match
-			known = true
-		case r.id:
-			end = pr.Match
-		}
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		o.Replicas = append(o.Replicas, followers.Replica{
+			ID:         id,
+			Progress:   pr,
+			Ineligible: r.lead.Ineligible(id, r.tickCount),
+			Damaged:    r.lead.Damaged(id, r.tickCount) || id == r.id && r.ineligible,
+		})
 	})
-	if !known {
+	return o
+}
+
+// followerAnswered handles a follower's answer to an append or a heartbeat.
+func (r *Replica) followerAnswered(m *raftpb.Message) {
+	r.lead.HeardFollower(m.GetFrom(), r.confs.Current().GetVoters())
+	needsTimer := r.notices.Answered(m, r.tickCount)
+	if needsTimer {
+		r.shard.listNotices(r)
+	}
+
+	r.stepAnswer(m)
+
+	if !r.followers.KeepsTimes() {
 		return
 	}
-	c := r.contacts[m.GetFrom()]
-	now := r.svc.cfg.Clock.Now()
-	switch {
-	case match >= end:
-		c.caughtUp = now
-	case c.end > 0 && match >= c.end:
-		c.caughtUp = c.heard
+	if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && m.GetTerm() == st.GetTerm() {
+		r.followers.Answered(r.observeFollowers(), m.GetFrom())
 	}
-	c.heard = now
-	c.end = end
-	r.contacts[m.GetFrom()] = c
 }
 
 // Progress calls done with the progress of all replicas, this one included, by ascending replica
@@ -92,35 +73,8 @@ func (r *Replica) Progress(done func(term uint64, all []Progress, err error)) {
 			refuse(r.notLeader())
 			return
 		}
-		done(v.term, r.progress(), nil)
+		done(v.term, r.followers.Progress(r.observeFollowers()), nil)
 	}})
-}
-
-// progress returns the progress of all replicas. It runs on the shard, while this replica leads.
-func (r *Replica) progress() []Progress {
-	var all []Progress
-	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
-		p := Progress{Member: Member{Replica: id, Node: noNode}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
-			Ineligible: r.lead.Ineligible(id, r.tickCount)}
-		p.Lags = pr.Match < r.lag.dueIndex(r)
-		p.CopyFails = r.copyFails[id]
-		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.ineligible
-		if node, ok := r.nodeOf(id); ok {
-			p.Node = node
-		}
-		if c, ok := r.contacts[id]; ok {
-			p.Heard = c.heard
-			p.CaughtUp = c.caughtUp
-		}
-		if id == r.id && r.contacts != nil {
-			now := r.svc.cfg.Clock.Now()
-			p.Heard = now
-			p.CaughtUp = now
-		}
-		all = append(all, p)
-	})
-	slices.SortFunc(all, func(a, b Progress) int { return cmp.Compare(a.Replica, b.Replica) })
-	return all
 }
 
 // Configuration lists the members of a Raft group, as its leader has applied them.
@@ -151,11 +105,60 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 			refuse(r.notLeader())
 			return
 		}
-		cs := r.confs.last()
+		cs := r.confs.Current()
 		done(Configuration{
-			Term: v.term, Commit: r.commit.Load(), Self: r.id,
+			Term: v.term, Commit: r.journal.Commit(), Self: r.id,
 			Voters: slices.Clone(cs.GetVoters()), Outgoing: slices.Clone(cs.GetVotersOutgoing()), Learners: slices.Clone(cs.GetLearners()),
-			Progress: r.progress(), Presumed: r.lead.Keeps(r.tickCount),
+			Progress: r.followers.Progress(r.observeFollowers()), Presumed: r.lead.Keeps(r.tickCount),
 		}, nil)
 	}})
+}
+
+// lagTick checks once every election timeout which voters lag, and whether this leader's own applier lags.
+func (r *Replica) lagTick() {
+	v := r.view.Load()
+	if !v.isLeader {
+		return
+	}
+
+	// A follower whose disk is as slow as this one may be two writes and two turns behind.
+	grace := 2 * (r.svc.writeTicks() + r.svc.backlogTicks())
+	index, due := r.followers.LagTick(v.term, r.journal.Commit(), r.tickCount, grace)
+	if !due {
+		return
+	}
+	r.lookForLag(index)
+
+	// A hung disk that blocks the applier may stop all proposals, and only a write to the idle log reveals that.
+	if r.applied.Load() < index && r.svc.cfg.Log.Stalled() == 0 {
+		r.sync(r.journal.Save())
+	}
+}
+
+// lookForLag reports the nodes of the voters that lack entries up to index, if they have changed since the last check.
+func (r *Replica) lookForLag(index uint64) {
+	nodes, changed := r.followers.CheckLag(r.observeFollowers(), index)
+	if f := r.svc.cfg.OnLag; changed && f != nil {
+		f(r, nodes)
+	}
+}
+
+// stepAnswer gives raft a follower's answer, unless it names entries that this replica lacks.
+func (r *Replica) stepAnswer(m *raftpb.Message) {
+	v := r.view.Load()
+	if r.lineage.IsAhead(m) {
+		if v.leadsIn(m.GetTerm()) {
+			r.send(lineage.Refutation(m))
+		}
+		return
+	}
+
+	r.step(m)
+	if v.isLeader && caching.Deposes(m, v.term) {
+		// The follower may have lost cached entries, and its higher term has deposed this leader, which campaigns
+		// again at once. As in a leadership transfer, the others vote although they have just heard from a leader.
+		r.step(&raftpb.Message{
+			Type: raftpb.MsgTimeoutNow.Enum(), From: new(m.GetFrom()), To: new(r.id), Term: new(m.GetTerm()),
+		})
+	}
 }

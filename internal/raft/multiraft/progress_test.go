@@ -91,7 +91,7 @@ func TestTimesAreKeptWhereAskedForOnly(t *testing.T) {
 		}
 	})
 	c.settle()
-	if c.replica(l).contacts != nil {
+	if c.replica(l).followers.KeepsTimes() {
 		t.Error("times are kept")
 	}
 }

@@ -1,46 +1,26 @@
 package multiraft
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/membership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
 )
 
 // A proposal goes through these steps:
 //
 //  1. Enqueue, ProposeConfChange and Confirm accept it, and the shard queues it.
 //  2. propose, proposeConf and proposeConfirm make entries of it and give them to raft.
-//  3. bind learns index and term of those entries from the Ready that follows, and adds a waiter
+//  3. proposals.Queue learns index and term of those entries from the Ready that follows, and adds a waiter
 //     for each.
 //  4. The applier answers the waiter.
-
-// prepared is an entry that was proposed to raft and has no index yet.
-type prepared struct {
-	bound []Proposal // that the state machine has put into the entry
-	size  int64
-}
-
-// errConfDropped is the answer to a membership change that raft did not take.
-var errConfDropped = errors.New("another membership change is under way")
-
-type confProposal struct {
-	cc   *raftpb.ConfChangeV2
-	done func(error)
-}
-
-// confWaiter waits for the membership change that has this data in the log.
-type confWaiter struct {
-	data []byte
-	done func(error)
-}
 
 // Enqueue offers a proposal. It never blocks. p.Done is called with the outcome.
 func (r *Replica) Enqueue(p Proposal) {
@@ -54,22 +34,13 @@ func (r *Replica) Enqueue(p Proposal) {
 		return
 	}
 
-	// An empty queue takes a proposal of any size, which could otherwise never succeed.
-	size := int64(p.Size())
-	queued := r.queuedBytes.Add(size)
-	othersQueued := queued > size
-	if othersQueued && queued > r.svc.cfg.MaxQueuedBytes && !isAdmitted(p) {
-		r.queuedBytes.Add(-size)
+	reserved := r.queue.Reserve(p, r.svc.cfg.MaxQueuedBytes)
+	if !reserved {
 		p.Done(ErrOverloaded)
 		return
 	}
 
 	r.shard.post(event{replica: r, kind: evPropose, proposal: p})
-}
-
-func isAdmitted(p Proposal) bool {
-	a, ok := p.(AdmittedProposal)
-	return ok && a.Admitted()
 }
 
 // RawProposal is a proposal of complete entry data, for state machines that take it as it is.
@@ -94,12 +65,12 @@ func (r *Replica) Propose(ctx context.Context, data []byte) error {
 
 	done := make(chan error, 1)
 	r.Enqueue(&RawProposal{Data: data, OnDone: func(err error) { done <- err }})
-	return r.awaitAnswer(ctx, done)
+	return awaitAnswer(ctx, r.svc.cfg.Clock, done)
 }
 
 // awaitAnswer returns a proposal's answer from done, or ErrUnknownOutcome if ctx ends first.
-func (r *Replica) awaitAnswer(ctx context.Context, done chan error) error {
-	answer, err := clock.Recv(r.svc.cfg.Clock, ctx, done)
+func awaitAnswer(ctx context.Context, c clock.Clock, done chan error) error {
+	answer, err := clock.Recv(c, ctx, done)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
@@ -114,15 +85,25 @@ func (r *Replica) awaitAnswer(ctx context.Context, done chan error) error {
 // not written to disk by itself, only together with entries. So writing the entry makes a majority store a commit index
 // that covers the current configuration.
 func (r *Replica) Confirm(done func(error)) {
-	enqueue := func() { r.confirms = append(r.confirms, done) }
+	enqueue := func() { r.queue.AddConfirm(done) }
 	r.shard.post(event{replica: r, kind: evFunc, fn: enqueue, refuse: done})
+}
+
+// ConfirmWithout is like Confirm, and also informs the leader that another replica is fenced. Raft counts that replica
+// as active for a while yet. So for some election timeouts the leader refuses to propose a configuration that has no
+// majority without it. Changes that were proposed earlier precede Confirm's empty entry in the log.
+func (r *Replica) ConfirmWithout(fenced uint64, done func(error)) {
+	r.shard.post(event{replica: r, kind: evFunc, refuse: done, fn: func() {
+		r.followers.Fenced(fenced, r.tickCount)
+		r.queue.AddConfirm(done)
+	}})
 }
 
 // ProposeConfChange puts a membership change into the log, and calls done once it is applied here.
 // Only one change may be under way at a time: raft replaces a second one by an empty entry, and
 // done gets an error.
 func (r *Replica) ProposeConfChange(cc *raftpb.ConfChangeV2, done func(error)) {
-	enqueue := func() { r.confQueue = append(r.confQueue, confProposal{cc: cc, done: done}) }
+	enqueue := func() { r.queue.AddChange(proposals.Change{Conf: cc, Done: done}) }
 	r.shard.post(event{replica: r, kind: evFunc, fn: enqueue, refuse: done})
 }
 
@@ -138,30 +119,39 @@ func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) er
 	done := make(chan error, 1)
 	answered := func(err error) { done <- err }
 	enqueue := func() {
-		if r.view.Load().ready && r.isMember(replica) {
+		if r.view.Load().ready && r.confs.Has(replica) {
 			answered(nil)
 			return
 		}
-		r.confQueue = append(r.confQueue, confProposal{cc: cc, done: answered})
+		r.queue.AddChange(proposals.Change{Conf: cc, Done: answered})
 	}
 
 	r.shard.post(event{replica: r, kind: evFunc, fn: enqueue, refuse: answered})
-	return r.awaitAnswer(ctx, done)
+	return awaitAnswer(ctx, r.svc.cfg.Clock, done)
 }
 
 // canPropose says whether a proposal is queued, and nothing but admission control could hold it back.
 func (r *Replica) canPropose() bool {
 	v := r.view.Load()
-	if len(r.queue) == 0 || !v.ready || r.held() {
+	if !r.queue.HasData() || !v.ready || r.shard.pauses(r.sm) {
 		return false
 	}
 
-	pipelineFull := r.waiters.unapplied() >= r.svc.cfg.MaxUnappliedBytes
-	if pipelineFull || r.pipeline(v.term).gathers() {
+	pipelineFull := r.waiters.Unapplied() >= r.svc.cfg.MaxUnappliedBytes
+	if pipelineFull {
 		return false
 	}
 
-	givesUpLeadership := r.resigning != nil || r.rn.BasicStatus().LeadTransferee != raft.None
+	gathers := r.queue.Gathers(proposals.Pipeline{
+		Entries:   r.waiters.Count(),
+		LastIndex: r.waiters.LastIndex(v.term),
+		Applying:  r.journal.Applied() < r.journal.Commit(),
+	})
+	if gathers {
+		return false
+	}
+
+	givesUpLeadership := r.succession.Resigning() || r.rn.BasicStatus().LeadTransferee != raft.None
 	return !givesUpLeadership
 }
 
@@ -169,20 +159,21 @@ func (r *Replica) canPropose() bool {
 // reached. Proposals whose entry raft drops stay at the head of the queue (rule 18). If this
 // replica does not lead any more, the queued proposals fail: they are certainly in no log.
 func (r *Replica) propose() {
-	if len(r.queue) == 0 {
+	if !r.queue.HasData() {
 		return
 	}
 	if v := r.view.Load(); !v.isLeader {
-		r.failQueue(r.notLeader())
+		r.queue.FailData(r.notLeader())
 		return
 	}
 
 	// The entries of this loop have no waiters until the next Ready, so canPropose does not count them.
-	budget := r.svc.cfg.MaxUnappliedBytes - r.waiters.unapplied()
+	budget := r.svc.cfg.MaxUnappliedBytes - r.waiters.Unapplied()
 	for budget > 0 && r.canPropose() {
-		admitted := r.admit()
+		expectedSize := min(r.queue.Bytes(), int64(r.svc.cfg.MaxEntryBytes))
+		admitted := !r.queue.NeedsAdmission() || r.shard.admission.Admit(&r.flow, expectedSize)
 		if !admitted {
-			return
+			return // the shard processes the replica again when it is its turn
 		}
 
 		size, dropped := r.proposeEntry()
@@ -196,91 +187,74 @@ func (r *Replica) propose() {
 // proposeEntry has the state machine make one entry from the head of the queue, and gives it to raft. It returns the
 // entry's size, which is 0 if the proposals needed no entry, and whether raft has dropped it.
 func (r *Replica) proposeEntry() (size int64, dropped bool) {
-	data, bound, taken := r.sm.Prepare(r.view.Load().term, r.queue, r.svc.cfg.MaxEntryBytes)
+	data, bound, taken := r.sm.Prepare(r.view.Load().term, r.queue.Data(), r.svc.cfg.MaxEntryBytes)
 	if len(data) == 0 {
-		r.dequeue(taken, nil)
+		r.queue.Remove(taken, nil)
 		return 0, false
 	}
 
 	if err := r.proposeData(raftpb.EntryNormal, data); err != nil {
 		r.sm.Abort()
 		// Only the proposals in the entry stay queued. Prepare has answered the others.
-		r.dequeue(taken, bound)
+		r.queue.Remove(taken, bound)
 		return 0, true
 	}
 
 	size = int64(len(data))
-	// bound may share the array of the queue, which dequeue overwrites.
-	r.prepared = append(r.prepared, prepared{bound: slices.Clone(bound), size: size})
+	r.queue.Proposed(taken, bound, size)
 	r.shard.admission.Proposed(&r.flow, size, r.shard.now)
-	r.dequeue(taken, nil)
 	return size, false
 }
 
-// admit asks admission control whether the next entry may be proposed now. If not, the shard processes the replica
-// again when it is its turn.
-func (r *Replica) admit() bool {
-	if r.flushing {
-		return true
+// flush proposes the queued proposals at once, without the waits that urgency skips.
+func (r *Replica) flush(urgency proposals.Urgency) {
+	if r.queue.HasData() {
+		r.queue.SetUrgency(urgency)
+		r.process()
+		r.queue.SetUrgency(proposals.Normal)
 	}
-
-	expectedSize := min(r.queuedBytes.Load(), int64(r.svc.cfg.MaxEntryBytes))
-	return r.shard.admission.Admit(&r.flow, expectedSize)
 }
 
-// dequeue removes the first taken proposals from the queue, and puts keep back at its head.
-func (r *Replica) dequeue(taken int, keep []Proposal) {
-	var size int64
-	for _, p := range r.queue[:taken] {
-		size += int64(p.Size())
-	}
-	for _, p := range keep {
-		size -= int64(p.Size())
-	}
-
-	r.queuedBytes.Add(-size)
-	r.queue = slices.Replace(r.queue, 0, taken, slices.Clone(keep)...)
-}
+var errNeedsFenced = errors.New("the membership change needs the vote of a fenced replica")
 
 // proposeConf proposes the next membership change. It waits until the term's no-op is applied, as
 // all proposals do. Until the no-op is committed an entry of an older leader may still take the
-// index, and the change's waiter could not be told that the change is lost (waiterList.add).
+// index, and the change's waiter could not be told that the change is lost (proposals.Waiters).
 func (r *Replica) proposeConf() {
 	v := r.view.Load()
-	if len(r.confQueue) == 0 || v.awaitsNoop() {
+	if !r.queue.HasChange() || v.awaitsNoop() {
 		return
 	}
 
-	p := r.confQueue[0]
-	r.confQueue = slices.Delete(r.confQueue, 0, 1)
-
+	change := r.queue.TakeChange()
 	if !v.isLeader {
-		p.done(r.notLeader())
+		change.Done(r.notLeader())
 		return
 	}
-	if err := r.impossible(p.cc); err != nil {
-		p.done(fmt.Errorf("the membership change can't be carried out: %w", err))
+	after, err := r.confs.After(change.Conf)
+	if err != nil {
+		change.Done(fmt.Errorf("the membership change can't be carried out: %w", err))
 		return
 	}
-	if r.needsFenced(p.cc) {
-		p.done(errNeedsFenced)
+	if r.followers.NeedsFenced(r.observeFollowers(), after.Voters[0]) {
+		change.Done(errNeedsFenced)
 		return
 	}
 
-	data, err := encodeConfChange(p.cc)
+	data, err := membership.Encode(change.Conf)
 	if err == nil {
 		err = r.proposeData(raftpb.EntryConfChangeV2, data)
 	}
 	if err != nil {
-		p.done(r.notLeader())
+		change.Done(r.notLeader())
 		return
 	}
-	r.confWaiters = append(r.confWaiters, confWaiter{data: data, done: p.done})
+	r.queue.ProposedChange(change, data)
 }
 
 // proposeConfirm proposes one empty entry for all callers of Confirm that wait for one.
 func (r *Replica) proposeConfirm() {
-	if len(r.confirms) == 0 || r.confirming != nil {
+	if !r.queue.ConfirmDue() {
 		return
 	}
 
@@ -289,95 +263,15 @@ func (r *Replica) proposeConfirm() {
 		return
 	}
 	if !v.isLeader {
-		r.failConfirms(r.notLeader())
+		r.queue.FailConfirms(r.notLeader())
 		return
 	}
 
 	if err := r.rn.Propose(nil); err != nil {
-		r.failConfirms(r.notLeader())
+		r.queue.FailConfirms(r.notLeader())
 		return
 	}
-
-	confirms := r.confirms
-	r.confirms = nil
-	r.confirming = func(err error) {
-		for _, done := range confirms {
-			done(err)
-		}
-	}
-}
-
-// bind adds a waiter for each entry that this replica has proposed. Raft has given the entries
-// their index and term by now. Every proposal is followed by a Ready before anything else is
-// stepped, so the new entries appear here in the order in which they were proposed.
-func (r *Replica) bind(entries []*raftpb.Entry) {
-	for i := range entries {
-		allBound := len(r.prepared) == 0 && len(r.confWaiters) == 0 && r.confirming == nil
-		if allBound {
-			return
-		}
-		r.bindEntry(entries[i])
-	}
-
-	// A membership change whose waiter is left over is not among the entries: raft has put an empty
-	// entry in its place.
-	r.failConfWaiters(errConfDropped)
-}
-
-// bindEntry makes the oldest proposed request of the entry's kind, if there is one, a waiter for the entry.
-func (r *Replica) bindEntry(e *raftpb.Entry) {
-	isConfChange := e.GetType() != raftpb.EntryNormal
-	isData := !isConfChange && len(e.Data) > 0
-	isEmpty := !isConfChange && len(e.Data) == 0
-
-	w := waiter{index: e.GetIndex(), term: e.GetTerm()}
-	switch {
-	case isData && len(r.prepared) > 0:
-		w.bound = r.prepared[0].bound
-		w.size = r.prepared[0].size
-		r.prepared = slices.Delete(r.prepared, 0, 1)
-	case isConfChange && len(r.confWaiters) > 0 && bytes.Equal(e.Data, r.confWaiters[0].data):
-		// The data is compared because raft proposes changes of its own: it may leave a joint
-		// configuration by itself.
-		w.single = r.confWaiters[0].done
-		r.confWaiters = slices.Delete(r.confWaiters, 0, 1)
-	case isEmpty && r.confirming != nil:
-		w.single = r.confirming
-		r.confirming = nil
-	default:
-		return
-	}
-	r.waiters.add(w)
-}
-
-func (r *Replica) failConfWaiters(err error) {
-	for _, w := range r.confWaiters {
-		w.done(err)
-	}
-	r.confWaiters = nil
-}
-
-func (r *Replica) failQueue(err error) {
-	queue := r.queue
-	r.queue = nil
-	for _, p := range queue {
-		r.queuedBytes.Add(-int64(p.Size()))
-		p.Done(err)
-	}
-}
-
-func (r *Replica) failConfQueue(err error) {
-	for _, p := range r.confQueue {
-		p.done(err)
-	}
-	r.confQueue = nil
-}
-
-func (r *Replica) failConfirms(err error) {
-	for _, done := range r.confirms {
-		done(err)
-	}
-	r.confirms = nil
+	r.queue.ProposedConfirm()
 }
 
 // failAll answers all waiters, because the replica takes no part any more. It may be called again.
@@ -392,34 +286,17 @@ func (r *Replica) failAll(err error) {
 
 	// These requests are in no log, so they have certainly failed.
 	r.shard.admission.Abandon(&r.flow)
-	r.failQueue(err)
-	r.reads.fail(err)
-	r.failConfQueue(err)
-	r.failConfirms(err)
+	r.queue.FailData(err)
+	r.reads.Fail(err)
+	r.queue.FailChanges(err)
+	r.queue.FailConfirms(err)
 
-	// Raft has these, and may have sent them to other replicas.
-	if r.confirming != nil {
-		r.confirming(ErrUnknownOutcome)
-		r.confirming = nil
-	}
-	r.failConfWaiters(ErrUnknownOutcome)
+	r.queue.Abandon()
 
-	for _, cp := range r.checkpoints {
-		if cp.done != nil {
-			cp.done(err)
-		}
-	}
-	r.checkpoints = nil
-
-	// A panic between Propose and the Ready that follows leaves proposals without an index.
-	for _, p := range r.prepared {
-		w := waiter{bound: p.bound}
-		w.done(ErrUnknownOutcome)
-	}
-	r.prepared = nil
+	r.journal.FailCheckpoints(err)
 
 	// The applier may have fenced the replica, and answered all waiters, while the shard was adding
 	// some. No more are added from here on.
-	r.waiters.abandon()
-	r.releaseBacklog()
+	r.waiters.Abandon()
+	r.journal.ReleaseBacklog()
 }

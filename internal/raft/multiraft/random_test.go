@@ -341,7 +341,7 @@ func (m *mayhem) heal() {
 		if b := m.nodes[id].svc.backlog.Load(); b != 0 {
 			m.t.Errorf("node %d: %d bytes of backlog at rest", id, b)
 		}
-		if q, u := r.queuedBytes.Load(), r.waiters.unapplied(); q != 0 || u != 0 {
+		if q, u := r.queue.Bytes(), r.waiters.Unapplied(); q != 0 || u != 0 {
 			m.t.Errorf("node %d: %d bytes queued, %d unapplied at rest", id, q, u)
 		}
 	}
@@ -370,10 +370,11 @@ func (m *mayhem) describe() string {
 		r := m.replica(id)
 		st := r.rn.Status()
 		fmt.Fprintf(&b, "\nnode %d: %v term %d vote %d lead %d transferee %d commit %d applied %d told %d last %d first %d, "+
-			"%s, installing %v, staging %v, confs queued %d, %v", id,
-			st.RaftState, st.GetTerm(), st.GetVote(), st.Lead, st.LeadTransferee, st.GetCommit(), r.AppliedIndex(), r.raftApplied,
+			"%s, installing %v, copying %v, change queued %v, %v", id,
+			st.RaftState, st.GetTerm(), st.GetVote(), st.Lead, st.LeadTransferee,
+			st.GetCommit(), r.AppliedIndex(), r.journal.Applied(),
 			m.nodes[id].log.Group(testGroup).LastIndex(), m.nodes[id].log.Group(testGroup).FirstIndex(), st.Config.String(),
-			r.installing, r.staging != nil, len(r.confQueue), st.Progress)
+			r.catchUp.Installing(), r.catchUp.Copying(), r.queue.HasChange(), st.Progress)
 	}
 	return b.String()
 }

@@ -5,6 +5,11 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // This file carries out raft's Ready for a replica, on its shard.
@@ -26,16 +31,16 @@ func (r *Replica) process() (more bool) {
 		}
 		r.ready(r.rn.Ready())
 	}
-	r.releaseBacklog()
+	r.journal.ReleaseBacklog()
 
 	raftHasWork := r.canTakeReady()
-	confChangeDue := len(r.confQueue) > 0 && r.view.Load().ready
+	confChangeDue := r.queue.HasChange() && r.view.Load().ready
 	proposalDue := !r.flow.Waits() && r.canPropose()
 	return raftHasWork || proposalDue || confChangeDue
 }
 
 // canTakeReady says whether raft has a Ready, and no snapshot is being installed.
-func (r *Replica) canTakeReady() bool { return !r.installing && r.rn.HasReady() }
+func (r *Replica) canTakeReady() bool { return !r.catchUp.Installing() && r.rn.HasReady() }
 
 // ready carries out one Ready of raft: it sends messages, and gives entries to the log and to the
 // applier.
@@ -52,9 +57,13 @@ func (r *Replica) ready(rd raft.Ready) {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			// The responses are sent after the write. They also carry this replica's reports to its peers.
-			r.tellCommit(m.Responses)
-			r.caching.tell(r, m.Responses)
-			r.tellUnread(m.Responses)
+			if !r.confs.Votes(r.id) {
+				r.lineage.TellCommit(m.Responses, r.journal.Commit())
+			}
+			r.caching.Tell(m.Responses, r.view.Load().leader != raft.None)
+			if sm, ok := r.sm.(ReaderAware); ok && sm.Unread() {
+				quiet.MarkUnread(m.Responses, r.id)
+			}
 			if len(afterSync) > 0 {
 				m.Responses = slices.Concat(afterSync, m.Responses)
 			}
@@ -65,7 +74,7 @@ func (r *Replica) ready(rd raft.Ready) {
 	}
 
 	for _, read := range rd.ReadStates {
-		r.reads.resolve(read.RequestCtx, read.Index, r.applied.Load())
+		r.reads.Resolve(read.RequestCtx, read.Index, r.applied.Load())
 	}
 }
 
@@ -91,11 +100,8 @@ func (r *Replica) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.M
 		default:
 			// Appends are sent before the local fsync. Only this replica's own acknowledgement of
 			// its entries waits for that.
-			r.offerCommit(m)
-			heldBack := r.holdBack(m)
-			if !heldBack {
-				r.send(m)
-			}
+			r.lineage.OfferCommit(m, r.journal.Commit())
+			r.sendOrHold(m)
 		}
 	}
 	return afterSync
@@ -107,7 +113,7 @@ func (r *Replica) updateView() {
 	st := r.rn.BasicStatus()
 	old := r.view.Load()
 	v := &view{term: st.GetTerm(), leader: st.Lead, leaderNode: noNode, isLeader: st.RaftState == raft.StateLeader}
-	if node, ok := r.nodeOf(st.Lead); ok {
+	if node, ok := r.roster.NodeOf(st.Lead); ok {
 		v.leaderNode = node
 	}
 	v.ready = old.ready && v.leadsIn(old.term)
@@ -117,20 +123,34 @@ func (r *Replica) updateView() {
 
 	r.lead.LeaderChanged(v.term, v.leader)
 	if v.leader != raft.None {
-		r.caching.leaderKnown()
-		r.noteLeader(old, v)
+		r.leaderKnown(old, v)
 	}
 
 	followsKnownNode := !v.isLeader && v.leaderNode > noNode
 	if followsKnownNode && r.ineligible {
 		// The leader must know of corruption before it counts on this replica in a membership
 		// change.
-		r.reportEligibility(r.peer(v.leader, v.leaderNode))
+		r.reportEligibility(r.roster.Peer(v.leader, v.leaderNode))
 	}
 
 	r.publish(v)
 	if old.isLeader && !v.leadsIn(old.term) {
 		r.leadershipLost(old.term, v.term)
+	}
+}
+
+// leaderKnown records that the view has changed from old to v, which has a leader.
+func (r *Replica) leaderKnown(old, v *view) {
+	r.caching.LeaderKnown()
+	why, from := r.succession.LeaderKnown(v.leaderNode, v.term != old.term)
+
+	elected := v.isLeader && !old.leadsIn(v.term)
+	if !elected {
+		return
+	}
+	r.svc.changes[why].Add(1)
+	if why != leadership.Startup {
+		r.logger.Info("leader changed", "reason", why.String(), "from_node", from, "term", v.term)
 	}
 }
 
@@ -148,21 +168,20 @@ func (r *Replica) leadershipLost(ledTerm, currentTerm uint64) {
 	r.sm.LeaderLost(ledTerm)
 	r.shard.admission.Abandon(&r.flow)
 
-	removed := currentTerm == ledTerm && !r.votes()
+	removed := currentTerm == ledTerm && !r.confs.Votes(r.id)
 	if removed {
-		r.announceStepDown()
+		r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
 	}
 
 	// Queued requests fail at once. Entries in the log keep their waiters, because the next leader may commit them.
-	r.failQueue(r.notLeader())
-	r.reads.fail(r.notLeader())
-	r.failConfQueue(r.notLeader())
-	r.failConfirms(r.notLeader())
-	r.awaitOutcomes(ledTerm, currentTerm)
+	r.queue.FailData(r.notLeader())
+	r.reads.Fail(r.notLeader())
+	r.queue.FailChanges(r.notLeader())
+	r.queue.FailConfirms(r.notLeader())
+	r.waiters.LeadershipLost(proposals.Loss{
+		Term: ledTerm, Now: r.tickCount, ElectionTicks: uint64(r.svc.cfg.ElectionTicks),
+		Isolated: currentTerm == ledTerm && !removed, Stalled: len(r.shard.nodeHealth.Faster) > 0,
+	})
 
-	clear(r.snapshotEnds)
-	clear(r.copyFails)
-	clear(r.allowances)
-	clear(r.contacts)
-	clear(r.lastAppends)
+	r.followers.LeadershipLost()
 }

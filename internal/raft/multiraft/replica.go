@@ -3,21 +3,28 @@ package multiraft
 import (
 	"fmt"
 	"log/slog"
-	"slices"
-	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/caching"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/journal"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/lineage"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/membership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/proposals"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/reads"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/roster"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/succession"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // noNode stands in place of a node id if the node is unknown. 0 is a valid node id.
-const noNode = -1
+const noNode = roster.NoNode
 
 // noTerm stands in place of a term if there is none. Raft's terms begin at 1.
 const noTerm uint64 = 0
@@ -25,10 +32,13 @@ const noTerm uint64 = 0
 // Replica is this node's member of one Raft group. Its exported methods are safe for concurrent
 // use, and never wait for the shard unless they take a context.
 //
+// It connects raft, the log and the state machine with its parts, which hold its state. It shows a part what has
+// happened, and carries out what the part decides. No part knows the Replica.
+//
 // An entry is committed, then applied, and then raft is told that it is applied. Only after that may it leave
 // the log. So from open on the indexes are in this order, and none of them decreases:
 //
-//	raftApplied <= applied <= commit
+//	journal.Applied() <= applied <= journal.Commit()
 type Replica struct {
 	// These fields never change once the replica is registered.
 	svc       *Service
@@ -41,6 +51,7 @@ type Replica struct {
 	id        uint64 // the replica's, as raft knows it
 	logID     uint64 // the id of log; differs from raftGroup only if RegisterOptions.Log was set
 	log       *wal.Group
+	roster    *roster.Roster
 	sm        StateMachine
 	logger    *slog.Logger
 
@@ -48,10 +59,14 @@ type Replica struct {
 	smClosed bool
 
 	published
-	waiters waiterList // has its own lock
 
-	mu      sync.Mutex // guards members
-	members []Member   // replaced as a whole, never changed
+	// The shard uses these parts. Each says which of its methods other goroutines may call.
+	queue      proposals.Queue
+	waiters    proposals.Waiters
+	confs      membership.History
+	journal    journal.Writer
+	succession succession.State
+	caching    caching.State
 
 	onShard
 }
@@ -59,38 +74,15 @@ type Replica struct {
 // published is the state that any goroutine may read. It is read without locks, so its fields may
 // not belong to the same moment.
 type published struct {
-	// commit is the highest index that this replica knows to be committed. It is the shard's copy of hard.Commit
-	// for other goroutines. The entries up to it need not be on this node's disk yet, and it may be lower
-	// after a restart.
-	commit atomic.Uint64
-
 	// applied is the index of the last entry or snapshot in the state machine. It begins at the log's checkpoint.
 	// The applier raises it before it answers the waiters, and before it tells the shard.
 	//
-	// Invariant: applied <= commit, once the replica is open.
-	// Invariant: no write to the log replaces an entry at or below applied (brokenRule).
+	// Invariant: applied <= journal.Commit(), once the replica is open.
+	// Invariant: no write to the log replaces an entry at or below applied (journal.Writer.BrokenRule).
 	applied atomic.Uint64
 
-	// confPosted is the index of the last membership change that the applier has posted to the shard, or 0. The
-	// applier raises it before the state machine gets the entry, so it may be above applied.
-	//
-	// Invariant: confApplied <= confPosted <= commit.
-	confPosted atomic.Uint64
-
-	view         atomic.Pointer[view]    // never nil; a stored view is not changed
-	conf         atomic.Pointer[confRun] // the last configuration in confs; never nil
-	fenced       atomic.Bool             // once set, it stays set
-	transferring atomic.Bool             // see Status
-	queuedBytes  atomic.Int64            // accepted by Enqueue and not prepared yet
-}
-
-func (p *published) setConf(index uint64, cs *raftpb.ConfState) { p.conf.Store(&confRun{index, cs}) }
-
-// MemberIDs returns the voters and learners of the last configuration that was applied. A replica
-// may be named twice. Members lacks the newest of them while the metadata image is outdated.
-func (p *published) MemberIDs() []uint64 {
-	cs := p.conf.Load().state
-	return slices.Concat(cs.GetVoters(), cs.GetVotersOutgoing(), cs.GetLearners(), cs.GetLearnersNext())
+	view   atomic.Pointer[view] // never nil; a stored view is not changed
+	fenced atomic.Bool          // once set, it stays set
 }
 
 // view is a replica's knowledge of its Raft group's leader.
@@ -112,103 +104,25 @@ func (v *view) awaitsNoop() bool { return v.isLeader && !v.ready }
 type onShard struct {
 	rn        *raft.RawNode // nil until open has succeeded
 	store     storage
-	active    bool // in the shard's list of replicas with work
+	listed    listed
 	stopped   bool
 	tickCount uint64
-	backlog   int64 // bytes of entries that were received and not given to the log yet
 
-	// hard is the last hard state that raft has asked to write. A new term or vote goes to the log at once, with
-	// a sync. A new commit index waits for the next write.
-	//
-	// Invariant: Term and Commit never decrease, and a vote does not change within its term (brokenRule).
-	hard *raftpb.HardState
+	lead      leadership.State
+	followers followers.Tracker
+	catchUp   followers.CatchUp
+	reads     reads.Queue
+	lineage   lineage.Checker
+	notices   quiet.Notices
+	sleep     quiet.Sleep
+	flow      admission.Flow[*Replica]
 
-	// savedCommit is the commit index that was last given to the log with a sync, or that open found there.
-	// The sync may still be under way.
-	//
-	// Invariant: savedCommit <= hard.Commit.
-	savedCommit uint64
-
-	// raftApplied is the index up to which raft has been told that entries are applied. Raft may read the
-	// committed entries above it at any time, so they are neither evicted nor checkpointed (rule 10).
-	//
-	// Invariant: raftApplied <= applied. It trails because the applier tells the shard through its inbox.
-	raftApplied uint64
-
-	// checkpoints wait, in the order of their requests, until raftApplied has reached their index.
-	//
-	// Invariant: the index of the first one is above raftApplied.
-	checkpoints []checkpoint
-
-	// restored is the index of the last snapshot that raft has accepted since open, or 0. Raft uses the
-	// snapshot's configuration since then, although the applier may still be at earlier entries.
-	//
-	// Invariant: restored <= hard.Commit.
-	// Invariant: restored <= raftApplied, unless installing is set.
-	restored   uint64
-	installing bool // the snapshot is being written to log and state: no Ready is taken meanwhile
-
-	// confApplied is the index of the last membership change that applyConf has handled, or 0. While it is below
-	// confPosted, confs may lack a change that the state machine has applied.
-	//
-	// Invariant: confApplied <= confPosted.
-	confApplied uint64
-	confs       confHistory
-
-	proposing
-	reads      readQueue
-	history    history
-	lead       leadership.State
-	succession succession
 	ineligible bool // the replica should not lead, because its records or its log are corrupt
 
 	// quarantine is the corruption for which the replica will be fenced, at tick quarantineAt at
 	// the latest. Nil: there is none.
 	quarantine   *DamagedError
 	quarantineAt uint64
-
-	sleep   sleepState
-	lag     lag
-	notices notices
-	caching caching
-	catchUp
-}
-
-// proposing holds each request for a log entry, from its acceptance until raft has numbered its
-// entry.
-type proposing struct {
-	// These requests are not proposed yet, so they are certainly in no log.
-	queue     []Proposal
-	confQueue []confProposal // membership changes
-	confirms  []func(error)  // callers of Confirm
-
-	// These are proposed, and get their indexes from the next Ready (bind).
-	prepared    []prepared
-	confWaiters []confWaiter
-	confirming  func(error) // answers the callers of Confirm; nil: there are none
-
-	// written is the index that this replica last acknowledged to itself as a leader, after a write of its log.
-	// It may be from an earlier term, so it is only a hint for gathering proposals (pipeline).
-	written uint64
-
-	fencedPeers []fencedPeer // see ConfirmWithout
-	resigning   *resignation // holds the queue back; nil: the leader does not step down
-	former      formerTerm
-	overdue     bool // set during proposeGathered
-	flushing    bool // set during proposeAll
-	flow        admission.Flow[*Replica]
-}
-
-// catchUp is the state of leader and follower while the follower catches up.
-type catchUp struct {
-	staging      *staging
-	snapshotEnds map[uint64]uint64    // replicas that were offered a snapshot, with the tick at which the attempt counts as failed
-	copyFails    map[uint64]bool      // see Progress.CopyFails, while this replica leads
-	allowances   map[uint64]allowance // of learners, while this replica leads
-	asked        allowanceRequest
-	lastAppends  map[uint64]appendStart // the last one with entries to each follower, while this replica leads
-	lostTo       map[uint64]bool        // replicas to which a message was lost since their last request for chunks
-	contacts     map[uint64]contact     // of followers, while this replica leads; nil: they are not recorded
 }
 
 func newReplica(s *Service, log *wal.Group, o RegisterOptions) *Replica {
@@ -223,36 +137,35 @@ func newReplica(s *Service, log *wal.Group, o RegisterOptions) *Replica {
 		log:       log,
 		sm:        o.SM,
 		logger:    s.cfg.Logger.With("topic", o.Topic, "partition", o.Partition, "group", o.Group),
-		members:   slices.Clone(o.Members),
+		roster:    roster.New(o.Group, o.Replica, s.cfg.Sender, o.Members),
 	}
 
-	r.snapshotEnds = make(map[uint64]uint64)
-	r.copyFails = make(map[uint64]bool)
-	if o.KeepTimes {
-		r.contacts = make(map[uint64]contact)
-	}
-
-	r.lead = leadership.New(leadership.Config{
-		Self: r.id, ElectionTicks: uint64(s.cfg.ElectionTicks), Spread: mix(r.id), Campaign: o.Campaign,
-	})
 	r.ineligible = o.Ineligible
-	r.succession = succession{from: noNode, campaign: leadership.Startup}
 	r.view.Store(&view{leaderNode: noNode})
-
-	r.notices.tellAtOnce = o.TellAtOnce
-	r.flow = admission.Flow[*Replica]{Owner: r, Topic: o.Topic}
 	if placer, ok := o.SM.(wal.Placer); ok {
 		log.SetPlacer(placer)
 	}
-	r.caching.sm = o.Cacher
+
+	election := uint64(s.cfg.ElectionTicks)
+	r.lead = leadership.New(leadership.Config{
+		Self: r.id, ElectionTicks: election, Spread: mix(r.id), Campaign: o.Campaign,
+	})
+	r.followers = followers.New(followers.Config{
+		Self: r.id, ElectionTicks: election, MaxEntryBytes: s.cfg.MaxEntryBytes,
+		KeepTimes: o.KeepTimes, Urgent: o.TellAtOnce,
+		Roster: r.roster, Queues: s.sendQueues, Log: log, Clock: s.cfg.Clock,
+	})
+	r.caching.Init(caching.Config{Self: r.id, ElectionTicks: election, Cacher: o.Cacher, Roster: r.roster, Log: log})
+	r.succession.Init()
+	r.notices = quiet.NewNotices(o.TellAtOnce)
+	r.flow = admission.Flow[*Replica]{Owner: r, Topic: o.Topic}
 
 	// The state machine begins at the log's checkpoint.
 	cp := log.Checkpoint()
 	log.SetApplied(cp.Index)
 	r.applied.Store(cp.Index)
-	r.raftApplied = cp.Index
-	r.confs.reset(cp.Index, confOf(cp))
-	r.setConf(cp.Index, r.confs.last())
+	r.journal.Init(o.Log, o.Topic, cp.Index, &s.backlog)
+	r.confs.Reset(cp.Index, confOf(cp))
 	return r
 }
 
@@ -260,9 +173,7 @@ func newReplica(s *Service, log *wal.Group, o RegisterOptions) *Replica {
 func (r *Replica) open() {
 	r.store = storage{replica: r, log: r.log}
 	hs, _, _ := r.store.InitialState()
-	r.hard = hs
-	r.savedCommit = hs.GetCommit()
-	r.commit.Store(hs.GetCommit())
+	r.journal.Open(hs)
 
 	cfg := &r.svc.cfg
 	rn, err := raft.NewRawNode(&raft.Config{
@@ -308,9 +219,9 @@ func (r *Replica) ID() uint64 { return r.id }
 func (r *Replica) Status() Status {
 	v := r.currentView()
 	return Status{
-		Term: v.term, Commit: r.commit.Load(), Applied: r.applied.Load(), ConfIndex: r.conf.Load().from,
+		Term: v.term, Commit: r.journal.Commit(), Applied: r.applied.Load(), ConfIndex: r.confs.Since(),
 		Leader: v.leader, LeaderNode: v.leaderNode, IsLeader: v.isLeader, Ready: v.ready,
-		Transferring: v.isLeader && r.transferring.Load(),
+		Transferring: v.isLeader && r.succession.Transferring(),
 	}
 }
 
@@ -345,45 +256,17 @@ func (r *Replica) Fenced() bool { return r.fenced.Load() }
 func (r *Replica) Placed(index uint64) extent.Location { return r.log.Placed(index) }
 
 // Members returns where the replicas of the Raft group are. The slice is read-only.
-func (r *Replica) Members() []Member {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.members
-}
+func (r *Replica) Members() []Member { return r.roster.Members() }
 
 // SetMembers sets where the replicas of the Raft group are, as the metadata image has them.
-func (r *Replica) SetMembers(m []Member) {
-	m = slices.Clone(m)
-	r.mu.Lock()
-	r.members = m
-	r.mu.Unlock()
-}
+func (r *Replica) SetMembers(m []Member) { r.roster.Set(m) }
 
-// nodeOf returns the node that a replica is on, or noNode and false if it is unknown.
-func (r *Replica) nodeOf(replica uint64) (node int32, ok bool) {
-	for _, m := range r.Members() {
-		if m.Replica == replica {
-			return m.Node, true
-		}
-	}
-	return noNode, false
-}
+// MemberIDs returns the voters and learners of the last configuration that was applied. A replica
+// may be named twice. Members lacks the newest of them while the metadata image is outdated.
+func (r *Replica) MemberIDs() []uint64 { return r.confs.IDs() }
 
 // Peers returns the other replicas of the Raft group.
-func (r *Replica) Peers() []Peer {
-	members := r.Members()
-	out := make([]Peer, 0, len(members))
-	for _, m := range members {
-		if m.Replica != r.id {
-			out = append(out, r.peer(m.Replica, m.Node))
-		}
-	}
-	return out
-}
-
-func (r *Replica) peer(replica uint64, node int32) Peer {
-	return NewPeer(node, r.raftGroup, r.id, replica, r.svc.cfg.Sender)
-}
+func (r *Replica) Peers() []Peer { return r.roster.Peers() }
 
 // notLeader returns the error for a request that this replica can't serve. It never refers the caller to this replica.
 func (r *Replica) notLeader() *NotLeaderError {

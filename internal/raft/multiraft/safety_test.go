@@ -101,13 +101,13 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	c.noApply[f] = true
 	change(raftpb.ConfChangeAddLearnerNode)
 	c.tick(3) // the follower learns that the change is committed, and does not apply it
-	commit := c.replica(f).commit.Load()
+	commit := c.replica(f).journal.Commit()
 	c.cut = func(from, to int32, _ *transport.Envelope) bool { return to == f || from == f }
 	change(raftpb.ConfChangeRemoveNode)
 	c.outgrowFrom(l, commit)
 	c.cut = nil
 	for range 30 {
-		if c.tick(1); c.replica(f).commit.Load() > commit {
+		if c.tick(1); c.replica(f).journal.Commit() > commit {
 			break
 		}
 	}
@@ -120,7 +120,7 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	if st.Config.String() != want.Config.String() {
 		t.Fatalf("the follower's configuration is %s, the leader's %s", st.Config.String(), want.Config.String())
 	}
-	if cs := c.replica(f).confs.last(); len(cs.GetLearners()) != 0 {
+	if cs := c.replica(f).confs.Current(); len(cs.GetLearners()) != 0 {
 		t.Fatalf("its next checkpoint would say %+v", cs)
 	}
 }
@@ -247,9 +247,7 @@ func TestWaiterAddedWhileFencingIsSettled(t *testing.T) {
 	c.noLog[1] = true
 	c.settle() // it is proposed, and waits for the log
 	r.fenced.Store(true)
-	r.waiters.mu.Lock()
-	n := len(r.waiters.list)
-	r.waiters.mu.Unlock()
+	n := r.waiters.Count()
 	if n != 1 || o.done {
 		t.Fatalf("%d waiters, outcome %+v", n, o)
 	}
@@ -280,7 +278,7 @@ func TestDeposedLeadersWaitersDoNotWaitForTraffic(t *testing.T) {
 			t.Errorf("proposal %d: %+v", i, o)
 		}
 	}
-	if n := c.replica(old).waiters.unapplied(); n != 0 {
+	if n := c.replica(old).waiters.Unapplied(); n != 0 {
 		t.Errorf("%d bytes still accounted for", n)
 	}
 }
@@ -452,26 +450,6 @@ func TestCheckpointWaitsUntilRaftKnowsOfTheApply(t *testing.T) {
 	c.settle()
 	if cp := c.nodes[1].log.Group(testGroup).Checkpoint(); cp.Index != index || !synced {
 		t.Fatalf("checkpoint at %d, synced %v", cp.Index, synced)
-	}
-}
-
-// Raft leaves a joint configuration by an entry of its own. A membership change that is proposed at
-// that moment is refused, and its waiter must not take raft's entry for its own.
-func TestRefusedChangeIsNotTakenForRaftsOwn(t *testing.T) {
-	c := newCluster(t, 3)
-	l := c.leader()
-	c.mustPropose(l, "a")
-	r := c.replica(l)
-	var refused error
-	settled := false
-	entries := []*raftpb.Entry{
-		{Type: raftpb.EntryConfChangeV2.Enum(), Index: new(uint64(50)), Term: new(uint64(9))},
-		{Type: raftpb.EntryNormal.Enum(), Index: new(uint64(51)), Term: new(uint64(9))},
-	}
-	r.confWaiters = append(r.confWaiters, confWaiter{data: []byte("change"), done: func(err error) { settled, refused = true, err }})
-	r.bind(entries)
-	if !settled || refused == nil {
-		t.Fatalf("settled %v, error %v", settled, refused)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -31,8 +32,8 @@ type Service struct {
 	nodeHealth  atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
 	// The shards share these, because they share the log and the connections.
-	catchUpReads catchUpReads
-	noticeTimer  noticeTimer
+	sendQueues  *followers.SendQueues
+	noticeTimer noticeTimer
 
 	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
 	// so they report that they are ineligible.
@@ -72,6 +73,7 @@ func NewService(cfg Config) (*Service, error) {
 		byRaftGroup: make(map[uint64]*Replica),
 		byName:      make(map[record.TopicPartition]*Replica),
 		spread:      newSpread(cfg.Shards),
+		sendQueues:  followers.NewSendQueues(cfg.Queued),
 		stop:        make(chan struct{}),
 		pulses:      pulses{started: cfg.Clock.Now(), peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
 	}
@@ -332,7 +334,7 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 			if env.Raft.GetFrom() != env.From || env.Raft.GetTo() != env.To {
 				continue
 			}
-			if n := entryBytes(env.Raft.Entries); n > 0 || isTrimmedProbe(env.Raft) {
+			if n := entryBytes(env.Raft.Entries); n > 0 || followers.IsTrimmedProbe(env.Raft) {
 				if s.backlog.Load() > s.cfg.MaxAppendBacklog {
 					continue
 				}

@@ -80,7 +80,8 @@ func TestReplicaStateTracking(t *testing.T) {
 		if st.Commit != before.Commit+1 || st.Applied != st.Commit {
 			t.Errorf("node %d: commit %d applied %d after %d", id, st.Commit, st.Applied, before.Commit)
 		}
-		if r.Topic() != "t" || r.Partition() != testGroup || r.Term() != st.Term || r.commit.Load() != st.Commit || r.LeaderID() != st.Leader {
+		if r.Topic() != "t" || r.Partition() != testGroup || r.Term() != st.Term ||
+			r.journal.Commit() != st.Commit || r.LeaderID() != st.Leader {
 			t.Errorf("node %d: accessors differ from status", id)
 		}
 	}
@@ -257,7 +258,7 @@ func TestUnappliedLimitKeepsTheQueueInOrder(t *testing.T) {
 	for _, s := range n.svc.Shards() {
 		s.Step()
 	}
-	if got := c.replica(l).waiters.unapplied(); got > 24 {
+	if got := c.replica(l).waiters.Unapplied(); got > 24 {
 		t.Fatalf("%d bytes under way, limit 16 and an entry", got)
 	}
 	c.expect(want...)
@@ -484,14 +485,14 @@ func TestALeaderCountsItselfOnlyAfterItsFsync(t *testing.T) {
 	l := c.leader()
 	c.kill(c.others(l)[0])
 	c.mustPropose(l, "a")
-	before := c.replica(l).commit.Load()
+	before := c.replica(l).journal.Commit()
 	c.noLog[l] = true
 	c.propose(l, "b")
-	if c.tick(3); c.replica(l).commit.Load() != before {
+	if c.tick(3); c.replica(l).journal.Commit() != before {
 		t.Error("an entry is committed that is on one disk of three")
 	}
 	c.noLog[l] = false
-	if c.tick(3); c.replica(l).commit.Load() != before+1 {
+	if c.tick(3); c.replica(l).journal.Commit() != before+1 {
 		t.Error("an entry is not committed that is on two disks of three")
 	}
 }

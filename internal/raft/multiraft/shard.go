@@ -8,7 +8,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/lineage"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -39,10 +42,19 @@ type shard struct {
 	notices    noticeRounds
 	admission  admission.Queue[*Replica]
 
-	// catchUpBytes is this shard's part of Service.catchUpReads, by node.
+	// observedFollowers is the last one of any replica; see Replica.observeFollowers.
+	observedFollowers followers.Observation
+	// catchUpBytes is what this shard has told Service.sendQueues to expect, by node.
 	catchUpBytes map[int32]int64
 	// holds says that proposals wait; see Service.Hold.
 	holds bool
+}
+
+// listed says in which of its shard's lists a replica is. Only the shard's own methods use it.
+type listed struct {
+	active  bool
+	awake   bool
+	holding bool // noticeRounds.holding
 }
 
 type eventKind uint8
@@ -104,7 +116,7 @@ func (sh *shard) post(evs ...event) {
 func (ev *event) fail(err error) {
 	switch {
 	case ev.proposal != nil:
-		ev.replica.queuedBytes.Add(-int64(ev.proposal.Size()))
+		ev.replica.queue.Release(ev.proposal)
 		ev.proposal.Done(err)
 	case ev.refuse != nil:
 		ev.refuse(err)
@@ -157,7 +169,7 @@ func (sh *shard) processActive() {
 	sh.free = nil
 
 	for _, r := range active {
-		r.active = false
+		r.listed.active = false
 		sh.process(r)
 	}
 
@@ -185,8 +197,8 @@ func (sh *shard) Ready() bool { return len(sh.active) > 0 || !sh.inbox.empty() }
 // activate puts a replica on the list of those with work, which the current or the next step
 // processes.
 func (sh *shard) activate(r *Replica) {
-	if !r.active {
-		r.active = true
+	if !r.listed.active {
+		r.listed.active = true
 		sh.active = append(sh.active, r)
 	}
 }
@@ -216,7 +228,7 @@ func (sh *shard) handle(ev *event) {
 func (sh *shard) dispatch(ev *event) {
 	r := ev.replica
 	// The bytes count as backlog until the log has made them durable, or the replica drops them.
-	r.backlog += ev.backlog
+	r.journal.Received(ev.backlog)
 
 	if !r.running() {
 		ev.refuseSleep()
@@ -227,7 +239,7 @@ func (sh *shard) dispatch(ev *event) {
 
 	r.guard(func() {
 		r.handle(ev)
-		if r.sleep.asleep && (ev.wakes() || r.busy()) {
+		if r.sleep.Asleep() && (ev.kind == evMessage && quiet.Wakes(&ev.env) || r.busy()) {
 			r.wake()
 		}
 	})
@@ -246,7 +258,7 @@ func (sh *shard) start(r *Replica) {
 		return
 	}
 
-	r.history = history{inherited: r.log.LastIndex(), committed: r.log.HardState().GetCommit()}
+	r.lineage = lineage.New(r.log, r.log.HardState().GetCommit())
 	r.guard(r.open)
 	sh.giveTicks(r)
 	sh.activate(r)
@@ -280,8 +292,8 @@ func (sh *shard) stop(r *Replica, done func()) {
 
 // giveTicks adds a replica to awake, unless it is there.
 func (sh *shard) giveTicks(r *Replica) {
-	if !r.sleep.ticks {
-		r.sleep.ticks = true
+	if !r.listed.awake {
+		r.listed.awake = true
 		sh.awake = append(sh.awake, r)
 	}
 }
@@ -294,15 +306,15 @@ func (sh *shard) tickAll() {
 
 	awake := sh.awake[:0]
 	for _, r := range sh.awake {
-		if !r.running() || r.sleep.asleep {
-			r.sleep.ticks = false
+		if !r.running() || r.sleep.Asleep() {
+			r.listed.awake = false
 			continue
 		}
 
 		awake = append(awake, r)
 		r.guard(func() {
 			r.tick()
-			hasWork := r.rn.HasReady() || len(r.queue) > 0 || len(r.reads.queued) > 0
+			hasWork := r.rn.HasReady() || r.queue.HasData() || r.reads.HasQueued()
 			if hasWork {
 				sh.activate(r)
 			}
@@ -320,8 +332,7 @@ func (sh *shard) wakeSleepers() {
 		return
 	}
 	for _, r := range sh.replicas {
-		sleepingFollower := r.sleep.asleep && !r.view.Load().isLeader
-		if sleepingFollower && ticks >= r.sleep.until {
+		if r.sleep.Expired(ticks) && !r.view.Load().isLeader {
 			r.wake()
 		}
 	}
@@ -348,5 +359,19 @@ func (sh *shard) notePause() {
 	if now-lastNoticed >= electionTimeout/2 {
 		cfg.Logger.Warn("this node stalled: its process was paused, or the machine is overloaded",
 			"for", late.Round(time.Millisecond), "shard", sh.index, "election_timeout", electionTimeout)
+	}
+}
+
+// noteCatchUp counts entries that raft has read for a follower on node, until the end of the step.
+func (sh *shard) noteCatchUp(node int32, bytes int64) {
+	sh.catchUpBytes[node] += bytes
+	sh.svc.sendQueues.Expect(node, bytes)
+}
+
+// forgetCatchUp is called at the end of a step, when the entries that raft has read are in the send queues.
+func (sh *shard) forgetCatchUp() {
+	for node, bytes := range sh.catchUpBytes {
+		sh.svc.sendQueues.Expect(node, -bytes)
+		delete(sh.catchUpBytes, node)
 	}
 }

@@ -1,11 +1,8 @@
 package multiraft
 
 import (
-	"encoding/binary"
-
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -29,81 +26,53 @@ import (
 // A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake
 // before its election timeout ends.
 
-// sleepState is a replica's state of sleep. Only the shard uses it.
-type sleepState struct {
-	asleep bool
-	ticks  bool   // in the shard's list of replicas that get ticks
-	until  uint64 // tick of the shard at which a sleeping follower wakes by itself
-}
-
-// wakeInterval is the least number of ticks after which a sleeping follower wakes by itself. Each Raft group adds a
-// fixed jitter of up to the same number. The interval is long, because each time the whole group stays awake for an
-// election timeout.
-const wakeInterval = 1200
-
 // wakeCheck is how often, in ticks, a shard looks for sleepers whose time is up.
 const wakeCheck = 64
 
 // wake gives the replica ticks again.
 func (r *Replica) wake() {
-	if !r.sleep.asleep {
+	slept := r.sleep.Wake()
+	if !slept {
 		return
 	}
-	r.sleep.asleep = false
+
 	r.lead.Woke(r.tickCount)
 	r.svc.asleep.Add(-1)
 	r.shard.giveTicks(r)
 }
 
 func (r *Replica) fallAsleep() {
-	if !r.sleep.asleep {
-		r.sleep.asleep = true
+	wasAwake := r.sleep.Begin(r.shard.ticks.Load(), mix(r.raftGroup))
+	if wasAwake {
 		r.svc.asleep.Add(1)
 	}
-	r.sleep.until = r.shard.ticks.Load() + wakeInterval + mix(r.raftGroup)%wakeInterval
-}
-
-// wakes says whether an event always wakes a sleeping replica. Any other event wakes it only if the
-// replica is busy afterwards.
-func (ev *event) wakes() bool {
-	if ev.kind != evMessage {
-		return false
-	}
-	switch ev.env.Kind {
-	case transport.KindWake:
-		return true
-	case transport.KindRaft:
-		// Answers to a leader's last messages may arrive when it sleeps already.
-		return ev.env.Raft.GetType() != raftpb.MsgAppResp && ev.env.Raft.GetType() != raftpb.MsgHeartbeatResp
-	}
-	return false
 }
 
 // busy says whether the replica has anything under way for which it needs ticks.
 func (r *Replica) busy() bool {
-	return len(r.queue) > 0 || len(r.prepared) > 0 || len(r.confQueue) > 0 || len(r.confWaiters) > 0 || len(r.confirms) > 0 || r.confirming != nil ||
-		len(r.reads.queued) > 0 || len(r.reads.pending) > 0 || len(r.reads.confirmed) > 0 ||
-		r.staging != nil || r.installing || len(r.snapshotEnds) > 0 || r.asked.bytes > 0 || len(r.checkpoints) > 0 ||
-		r.quarantine != nil || r.health() != leadership.Eligible || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
+	hasRequests := r.queue.Busy() || r.reads.Busy() || r.journal.HasCheckpoints()
+	catchesUp := r.catchUp.Busy() || r.followers.AwaitsSnapshot()
+	unfit := r.quarantine != nil || r.health() != leadership.Eligible
+	return hasRequests || catchesUp || unfit || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
 }
 
 // settled returns the log's last index, and whether everything up to it is committed and applied
 // here.
 func (r *Replica) settled() (last uint64, ok bool) {
 	last, err := r.store.LastIndex()
-	return last, err == nil && r.commit.Load() == last && r.applied.Load() == last && r.raftApplied == last
+	return last, err == nil && r.journal.Commit() == last && r.applied.Load() == last && r.journal.Applied() == last
 }
 
 // announceDeparture tells the other replicas that this one has stopped, if it leads or the Raft
 // group sleeps.
 func (r *Replica) announceDeparture() {
-	slept, leads := r.sleep.asleep, r.view.Load().isLeader
+	slept, leads := r.sleep.Asleep(), r.view.Load().isLeader
 	if !slept && !leads {
 		return
 	}
 	r.wake()
 	if leads {
-		r.announceStepDown()
+		r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
 		return
 	}
 	for _, p := range r.Peers() {
@@ -111,20 +80,11 @@ func (r *Replica) announceDeparture() {
 	}
 }
 
-// announceStepDown tells the other replicas that this one no longer leads. Otherwise they would
-// wait for it as for a slow leader.
-func (r *Replica) announceStepDown() {
-	for _, p := range r.Peers() {
-		if r.shard.peers[p.Node] == leadership.Alive {
-			p.Send(transport.KindWake, leaderLeaves)
-		}
-	}
-}
-
-// leaderLeaves is the body of a KindWake by which a leader says that it takes no further part.
+// leaderLeaves is the body of a KindWake by which a leader says that it takes no further part. Otherwise the
+// others would wait for it as for a slow leader.
 var leaderLeaves = []byte{1}
 
-// woken handles a KindWake, which has woken the replica if it slept (event.wakes).
+// woken handles a KindWake, which has woken the replica if it slept (quiet.Wakes).
 func (r *Replica) woken(from Peer, body []byte) {
 	if len(body) > 0 && r.view.Load().leader == from.Replica {
 		r.replaceLeader(from.Node)
@@ -134,10 +94,13 @@ func (r *Replica) woken(from Peer, body []byte) {
 // sleepOffered handles the leader's KindSleep message.
 func (r *Replica) sleepOffered(from Peer, body []byte) {
 	v := r.view.Load()
-	term, index, ok := decodeSleep(body)
 	last, settled := r.settled()
-	if ok && r.contacts == nil && v.leader == from.Replica && v.term == term && settled && last == index && !r.busy() &&
-		r.shard.peers[from.Node] == leadership.Alive {
+	accepts := quiet.Accepts(body, quiet.Follower{
+		Term: v.term, LastIndex: last, Settled: settled,
+		Busy:       r.followers.KeepsTimes() || r.busy(),
+		FromLeader: v.leader == from.Replica && r.shard.peers[from.Node] == leadership.Alive,
+	})
+	if accepts {
 		r.fallAsleep()
 		return
 	}
@@ -148,20 +111,6 @@ func (r *Replica) sleepOffered(from Peer, body []byte) {
 // counting it as active, and could begin a membership change that needs it.
 func (ev *event) refuseSleep() {
 	if ev.kind == evMessage && ev.env.Kind == transport.KindSleep {
-		ev.replica.peer(ev.env.From, ev.node).Send(transport.KindWake, nil)
+		ev.replica.roster.Peer(ev.env.From, ev.node).Send(transport.KindWake, nil)
 	}
-}
-
-// sleepSize is the size of a KindSleep body, which has the term, and the index up to which everything is committed.
-const sleepSize = 16
-
-func sleepBody(term, index uint64) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, sleepSize), term), index)
-}
-
-func decodeSleep(body []byte) (term, index uint64, ok bool) {
-	if len(body) != sleepSize {
-		return 0, 0, false
-	}
-	return binary.BigEndian.Uint64(body), binary.BigEndian.Uint64(body[8:]), true
 }

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -139,7 +140,7 @@ func TestSleepingGroupReplacesItsLeader(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		{"it is fenced, and its last words are lost", 2*wakeInterval + wakeCheck + 45, func(c *cluster, l int32) {
+		{"it is fenced, and its last words are lost", 2*quiet.WakeInterval + wakeCheck + 45, func(c *cluster, l int32) {
 			silenced(c, l, func(env *transport.Envelope) bool { return env.Group != 0 })
 			c.replica(l).fence(errPlanted)
 		}},

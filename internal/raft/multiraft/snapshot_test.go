@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
@@ -126,8 +127,8 @@ func TestASnapshotWhoseReplicaIsGoneIsNotInstalled(t *testing.T) {
 	c.restart(f)
 	c.tick(2)
 	r, sm := c.replica(f), c.sm(f)
-	if !c.noLog[f] || !r.installing {
-		t.Fatalf("no snapshot is on its way into the log: held %v, installing %v", c.noLog[f], r.installing)
+	if !c.noLog[f] || !r.catchUp.Installing() {
+		t.Fatalf("no snapshot is on its way into the log: held %v, installing %v", c.noLog[f], r.catchUp.Installing())
 	}
 	if err := c.nodes[f].svc.Unregister("t", testGroup, nil); err != nil {
 		t.Fatal(err)
@@ -166,7 +167,7 @@ func TestLostSnapshotIsOfferedAgain(t *testing.T) {
 		return false
 	}
 	c.restart(f)
-	c.tick(3 * snapshotTimeout)
+	c.tick(3 * followers.SnapshotTimeout)
 	c.mustPropose(l, "last")
 	c.expect(append(want, "last")...)
 	if lost != 2 {
@@ -174,7 +175,7 @@ func TestLostSnapshotIsOfferedAgain(t *testing.T) {
 	}
 }
 
-// If the transport reports the loss, the leader tries again without waiting for snapshotTimeout.
+// If the transport reports the loss, the leader tries again without waiting for followers.SnapshotTimeout.
 func TestDroppedSnapshotIsOfferedAgainAtOnce(t *testing.T) {
 	c, l, f, want := behind(t)
 	lost := 0
@@ -205,13 +206,13 @@ func TestFailedStagingIsReportedAndTriedAgain(t *testing.T) {
 	if c.sm(f).stageDone == nil {
 		t.Fatal("no snapshot was offered")
 	}
-	c.tick(2 * snapshotTimeout) // the follower reports progress, so the attempt must not end
+	c.tick(2 * followers.SnapshotTimeout) // the follower reports progress, so the attempt must not end
 	done := c.sm(f).stageDone
 	c.sm(f).mu.Lock()
 	c.sm(f).holdStage, c.sm(f).stageDone = false, nil
 	c.sm(f).mu.Unlock()
-	if len(c.nodes[l].sm) == 0 || len(c.replica(l).snapshotEnds) != 1 {
-		t.Fatalf("the leader gave the attempt up: %v", c.replica(l).snapshotEnds)
+	if len(c.nodes[l].sm) == 0 || !c.replica(l).followers.AwaitsSnapshot() {
+		t.Fatal("the leader gave the attempt up")
 	}
 	done(errPlanted)
 	c.tick(10)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -47,11 +48,11 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if lo < s.log.FirstIndex() {
 		return nil, raft.ErrCompacted
 	}
-	if lo > s.replica.raftApplied {
+	if lo > s.replica.journal.Applied() {
 		return s.read(lo, hi, maxSize)
 	}
 
-	nodes, congested := s.replica.catchUpTargets(lo)
+	nodes, congested := s.replica.followers.CatchUpTargets(s.replica.observeFollowers(), lo)
 	if congested {
 		s.missed = true
 		return nil, raft.ErrCompacted
@@ -93,7 +94,7 @@ func (s *storage) read(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 
 // needsPrefetch says whether an entry is only on disk, and raft can do without it for now.
 func (s *storage) needsPrefetch(index uint64) bool {
-	return index <= s.replica.raftApplied && !s.log.Cached(index)
+	return index <= s.replica.journal.Applied() && !s.log.Cached(index)
 }
 
 // fromUncached returns entries of [lo, hi) from uncached, at most maxSize bytes but at least one
@@ -138,7 +139,7 @@ func (s *storage) prefetch(lo uint64) {
 // load starts the prefetch from lo, which is the first index in wanted.
 func (s *storage) load(lo uint64) {
 	maxBytes := uint64(s.replica.svc.cfg.PrefetchBytes)
-	last := s.replica.raftApplied // applied entries are never replaced by others
+	last := s.replica.journal.Applied() // applied entries are never replaced by others
 
 	s.log.Prefetch(s.prefetchClass(), lo, maxBytes, func() {
 		var uncached []*raftpb.Entry
@@ -166,8 +167,8 @@ func (s *storage) loadNext() {
 
 // prefetchClass gives a prefetch a commit's priority if the voters that keep up are no majority.
 func (s *storage) prefetchClass() iosched.Class {
-	voters := len(s.replica.confs.last().GetVoters())
-	keepingUp := voters - len(s.replica.lag.nodes)
+	voters := len(s.replica.confs.Current().GetVoters())
+	keepingUp := voters - s.replica.followers.LaggingVoters()
 	if keepingUp <= voters/2 {
 		return iosched.Commit
 	}
@@ -189,7 +190,7 @@ func (s *storage) fetched(lo uint64, uncached []*raftpb.Entry) {
 	}
 
 	s.uncached = uncached
-	s.replica.resumeSending(func(_ uint64, pr raftProgress) bool { return pr.Next <= lo })
+	s.replica.resumeSending(func(f followers.Replica) bool { return f.Next <= lo })
 	s.uncached = nil
 }
 
@@ -222,8 +223,8 @@ func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 
 	// The applier may have applied a configuration change that the shard has not handled yet. Then
 	// the configuration at index is unknown here.
-	conf, inHistory := r.confs.at(index)
-	confKnown := inHistory && r.confPosted.Load() <= r.confApplied
+	conf, inHistory := r.confs.At(index)
+	confKnown := inHistory && r.confs.Complete()
 	stateIsEmpty := index == 0
 	if stateIsEmpty || !confKnown {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable

@@ -7,14 +7,13 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/membership"
 )
 
 // A replica whose Raft group has permanently lost its majority can continue alone. It is given a
 // synthetic append from a fictitious leader, which commits the whole log and a membership change
 // that removes all other members. So raft stores and applies these entries like any others.
-
-// takeOverContext marks that change. It is valid for any configuration, a joint one too.
-const takeOverContext = "take over"
 
 // nobody is the replica id of the leader that does not exist.
 const nobody = math.MaxInt64
@@ -55,7 +54,7 @@ func (s Survivor) position() Position {
 	p := Position{
 		Term:      r.rn.BasicStatus().GetTerm(),
 		LastIndex: r.log.LastIndex(),
-		Copying:   r.staging != nil || r.installing,
+		Copying:   r.catchUp.Copying(),
 	}
 	p.LastTerm, _ = r.log.Term(p.LastIndex) // the log always knows the term of its last index
 	return p
@@ -65,7 +64,7 @@ func (s Survivor) position() Position {
 // committed, math.MaxUint64 if there is none. It may read the disk.
 func (s Survivor) FirstUncommitted(match func(*raftpb.Entry) bool) (uint64, error) {
 	r := s.Replica
-	next := r.commit.Load() + 1
+	next := r.journal.Commit() + 1
 	end := r.log.LastIndex() + 1
 
 	for next < end {
@@ -116,7 +115,7 @@ func (s Survivor) advance(term, below uint64, data []byte) {
 
 	superseded := at.LastTerm > term
 	appended := at.LastTerm == term
-	allCommitted := r.commit.Load() == at.LastIndex
+	allCommitted := r.journal.Commit() == at.LastIndex
 	_, allApplied := r.settled()
 	alone := slices.Equal(r.MemberIDs(), []uint64{r.id})
 
@@ -153,11 +152,7 @@ func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
 	last := min(at.LastIndex, below-1)
 	lastTerm, _ := r.log.Term(last)
 
-	alone := &raftpb.ConfChangeV2{
-		Context: []byte(takeOverContext),
-		Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: new(r.id)}},
-	}
-	change, _ := encodeConfChange(alone) // it can't fail
+	change, _ := membership.Encode(membership.TakeOver(r.id)) // it can't fail
 	entries := []*raftpb.Entry{
 		{Term: new(term), Index: new(last + 1), Data: data},
 		{Term: new(term), Index: new(last + 2), Type: raftpb.EntryConfChangeV2.Enum(), Data: change},
@@ -176,34 +171,4 @@ func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
 
 	// Raft now takes the sender for its leader, which must not be published.
 	_ = r.rn.ForgetLeader() // a follower never refuses that
-}
-
-// discardMembers carries out the membership change of TakeOver. Raft changes several voters only by way of a joint
-// configuration, so there are up to three steps:
-//
-//  1. Leave the joint configuration, if the majority was lost during a membership change.
-//  2. Enter a joint configuration whose only incoming voter is the survivor.
-//  3. Leave that one.
-//
-// It returns the last step for the caller to apply.
-func (r *Replica) discardMembers(add *raftpb.ConfChangeSingle) *raftpb.ConfChangeV2 {
-	cs := r.confs.last()
-	if len(cs.GetVoters()) == 0 { // a new replica, which has not got its first snapshot
-		return &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{add}}
-	}
-
-	leaveJoint := &raftpb.ConfChangeV2{}
-	if len(cs.GetVotersOutgoing()) > 0 {
-		cs = r.rn.ApplyConfChange(leaveJoint)
-	}
-
-	changes := []*raftpb.ConfChangeSingle{add}
-	for _, id := range slices.Concat(cs.GetVoters(), cs.GetLearners()) {
-		if id != add.GetNodeId() {
-			changes = append(changes, &raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(id)})
-		}
-	}
-	r.rn.ApplyConfChange(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: changes})
-
-	return leaveJoint
 }

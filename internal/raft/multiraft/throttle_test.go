@@ -170,10 +170,10 @@ func TestCommitsWithout(t *testing.T) {
 	}
 	r := c.replica(l)
 	for _, id := range others {
-		if !r.commitsWithout(replicaOf(id)) {
+		if !commitsWithout(r, replicaOf(id)) {
 			t.Errorf("all replicas are alive, but the leader does not commit without replica %d", replicaOf(id))
 		}
-		if c.replica(id).commitsWithout(replicaOf(l)) {
+		if commitsWithout(c.replica(id), replicaOf(l)) {
 			t.Error("a follower says that it commits without others")
 		}
 	}
@@ -181,10 +181,10 @@ func TestCommitsWithout(t *testing.T) {
 	c.propose(l, "more")
 	c.nodes[l].svc.HandleDropped(others[0], testGroup, replicaOf(others[0]), false)
 	c.tick(30)
-	if r.commitsWithout(replicaOf(others[1])) {
+	if commitsWithout(r, replicaOf(others[1])) {
 		t.Error("with one of three replicas down, the leader needs the other follower")
 	}
-	if !r.commitsWithout(replicaOf(others[0])) {
+	if !commitsWithout(r, replicaOf(others[0])) {
 		t.Error("the leader does not commit without the replica that is down")
 	}
 }
@@ -243,11 +243,15 @@ func TestAVoterWhoseLogHangsDoesNotKeepUp(t *testing.T) {
 			for tick := range 100 {
 				c.tick(1)
 				for _, id := range ids[:2] {
-					if c.replica(id).commitsWithout(replicaOf(ids[2])) {
+					if commitsWithout(c.replica(id), replicaOf(ids[2])) {
 						t.Fatalf("tick %d: node %d does not need the third replica", tick, id)
 					}
 				}
 			}
 		})
 	}
+}
+
+func commitsWithout(r *Replica, replica uint64) bool {
+	return r.followers.CommitsWithout(r.observeFollowers(), replica)
 }

@@ -1,4 +1,4 @@
-package multiraft
+package proposals
 
 import (
 	"math"
@@ -6,13 +6,15 @@ import (
 	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/roster"
 )
 
-// waiterList has the waiters for entries that this replica has proposed, by ascending index. A
+// Waiters has the waiters for entries that this replica has proposed, by ascending index. A
 // waiter names index and term of its entry (rule 3). The shard adds waiters, and the applier
 // answers them.
-type waiterList struct {
-	// mu guards the fields below. It is not held while a waiter is answered.
+type Waiters struct {
+	// mu guards list and bytes. It is not held while a waiter is answered.
 	mu sync.Mutex
 
 	// Invariant: along list the indexes increase, and the terms never decrease.
@@ -22,6 +24,8 @@ type waiterList struct {
 	//
 	// Invariant: it is the sum of the sizes in list.
 	bytes int64
+
+	former formerTerm // only the shard uses it, without mu
 }
 
 type waiter struct {
@@ -41,12 +45,14 @@ func (w *waiter) done(err error) {
 }
 
 // lostTo answers that the waiter's entry will never be committed, because the log of term has replaced it.
-func (w *waiter) lostTo(term uint64) { w.done(&NotLeaderError{Term: term, LeaderNode: noNode}) }
+func (w *waiter) lostTo(term uint64) {
+	w.done(&NotLeaderError{Term: term, LeaderNode: roster.NoNode})
+}
 
 // add appends a waiter. Its entry has replaced those of the waiters at or above its index, which
 // are told that their entries are lost. This is certain: the no-op of the current term is committed
 // below this index, so no entry of an older term can be committed here any more.
-func (l *waiterList) add(w waiter) {
+func (l *Waiters) add(w waiter) {
 	l.mu.Lock()
 	cut := len(l.list)
 	for cut > 0 && l.list[cut-1].index >= w.index {
@@ -64,22 +70,22 @@ func (l *waiterList) add(w waiter) {
 	}
 }
 
-// count returns how many entries were proposed here and are not applied yet.
-func (l *waiterList) count() int {
+// Count returns how many entries were proposed here and are not applied yet.
+func (l *Waiters) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.list)
 }
 
-// unapplied returns how many bytes of entries were proposed here and are not applied yet.
-func (l *waiterList) unapplied() int64 {
+// Unapplied returns how many bytes of entries were proposed here and are not applied yet.
+func (l *Waiters) Unapplied() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.bytes
 }
 
-// lastIndex returns the index of the last waiter of a term, or 0.
-func (l *waiterList) lastIndex(term uint64) uint64 {
+// LastIndex returns the index of the last waiter of a term, or 0.
+func (l *Waiters) LastIndex(term uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.list); n > 0 && l.list[n-1].term == term {
@@ -90,7 +96,7 @@ func (l *waiterList) lastIndex(term uint64) uint64 {
 
 // take removes and returns the waiters up to index, and those above it whose term is older than
 // term. These are always the first of the list, because terms never fall along a log.
-func (l *waiterList) take(index, term uint64) []waiter {
+func (l *Waiters) take(index, term uint64) []waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -113,13 +119,13 @@ func (l *waiterList) take(index, term uint64) []waiter {
 	return taken
 }
 
-// applied answers the waiters of applied entries:
+// Applied answers the waiters of applied entries:
 //   - The entry at the waiter's index has its term: success.
 //   - It has another term: the waiter's entry is lost.
 //   - The waiter is above the applied entries, with an older term than the last of them: its entry
 //     is lost, too, because terms never fall along a log. In an idle Raft group nothing else would
 //     tell the waiter.
-func (l *waiterList) applied(entries []*raftpb.Entry) {
+func (l *Waiters) Applied(entries []*raftpb.Entry) {
 	first := entries[0].GetIndex()
 	last := entries[len(entries)-1]
 
@@ -138,9 +144,9 @@ func (l *waiterList) applied(entries []*raftpb.Entry) {
 	}
 }
 
-// covered answers the waiters after a snapshot was installed. The outcome of entries that the
+// Covered answers the waiters after a snapshot was installed. The outcome of entries that the
 // snapshot covers is unknown. Entries above it that have an older term are lost.
-func (l *waiterList) covered(index, term uint64) {
+func (l *Waiters) Covered(index, term uint64) {
 	overtaken := l.take(index, term)
 	for _, w := range overtaken {
 		if w.index > index {
@@ -151,9 +157,9 @@ func (l *waiterList) covered(index, term uint64) {
 	}
 }
 
-// abandon answers all waiters with ErrUnknownOutcome, because the replica stops or is fenced.
-func (l *waiterList) abandon() {
-	all := l.take(math.MaxUint64, noTerm)
+// Abandon answers all waiters with ErrUnknownOutcome, because the replica stops or is fenced.
+func (l *Waiters) Abandon() {
+	all := l.take(math.MaxUint64, 0)
 	for _, w := range all {
 		w.done(ErrUnknownOutcome)
 	}

@@ -1,21 +1,14 @@
-package multiraft
+package quiet
 
 import (
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Most followers have no consumers, and say so in their acknowledgements. Such a follower learns the commit index of
 // small entries only from the leader's heartbeats. It then applies many entries in one step, and writes them to its
 // segment in one piece. It still syncs and acknowledges each entry at once.
-
-// ReaderAware is implemented by a StateMachine that need not be current on every follower.
-type ReaderAware interface {
-	// Unread says that nobody reads this replica while it follows. The shard calls it.
-	Unread() bool
-}
 
 // unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it.
 var unreadContext = []byte{1}
@@ -31,68 +24,42 @@ type unreadFollower struct {
 	withheld int64  // the bytes that it was sent since it was last told the commit index
 }
 
-// tellUnread adds unreadContext to this follower's acknowledgements if no consumer reads from it.
-func (r *Replica) tellUnread(responses []*raftpb.Message) {
-	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
-		return
-	}
-	for i := range responses {
-		if m := responses[i]; m.GetType() == raftpb.MsgAppResp && !m.GetReject() && m.GetTo() != r.id {
+// MarkUnread adds to the acknowledgements of the follower self that no consumer reads from it.
+func MarkUnread(responses []*raftpb.Message, self uint64) {
+	for _, m := range responses {
+		if m.GetType() == raftpb.MsgAppResp && !m.GetReject() && m.GetTo() != self {
 			m.Context = unreadContext
 		}
 	}
 }
 
-// RequestCommit asks the leader for the commit index, because this follower has got its first consumer. It does not
-// block. The request is a MsgReadIndex that raft never sees. If it is lost, the next heartbeat brings the commit index.
-func (r *Replica) RequestCommit() {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		st := r.rn.BasicStatus()
-		follows := st.Lead != raft.None && st.Lead != r.id
-		if follows && st.GetCommit() < r.log.LastIndex() {
-			r.send(r.message(raftpb.MsgReadIndex, st.Lead, st.GetTerm()))
-		}
-	}})
-}
-
-// commitRequested responds to a follower's RequestCommit with the heartbeat that raft would send at the next tick.
-func (r *Replica) commitRequested(follower uint64) {
-	st := r.rn.BasicStatus()
-	if st.RaftState != raft.StateLeader {
-		return
-	}
-
-	r.hurryNotices() // Acknowledgements that are under way still say that nobody reads the follower.
-	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
-		if id == follower {
-			heartbeat := r.message(raftpb.MsgHeartbeat, id, st.GetTerm())
-			heartbeat.Commit = new(min(st.GetCommit(), pr.Match))
-			r.send(heartbeat)
-		}
-	})
-}
-
-// heardReaders notes whether a follower's answer says that nobody reads it.
-func (r *Replica) heardReaders(m *raftpb.Message) {
-	n := &r.notices
+// Answered notes whether a follower's answer says that nobody reads it. If somebody does, its notice may have been left
+// for the tick, and then needs the timer.
+func (n *Notices) Answered(m *raftpb.Message, now uint64) (needsTimer bool) {
 	if m.GetType() != raftpb.MsgAppResp {
-		return
+		return false
 	}
-	if !slices.Equal(m.Context, unreadContext) || r.tickCount < n.hurryUntil {
+	if !slices.Equal(m.Context, unreadContext) || now < n.hurryUntil {
 		n.unread = slices.DeleteFunc(n.unread, func(f unreadFollower) bool { return f.id == m.GetFrom() })
-		if len(n.held) > 0 { // Its notice may have been left for the tick.
-			r.listNotices()
-		}
-		return
+		return len(n.held) > 0
 	}
+
 	if n.unreadFollower(m.GetFrom()) == nil {
 		n.unread = append(n.unread, unreadFollower{id: m.GetFrom()})
 	}
 	n.unreadFollower(m.GetFrom()).acked = m.GetIndex()
+	return false
+}
+
+// Hurry lets no follower count as unread before a tick.
+func (n *Notices) Hurry(until uint64) (needsTimer bool) {
+	n.unread = nil
+	n.hurryUntil = until
+	return len(n.held) > 0
 }
 
 // unreadFollower returns nil unless the follower has said that nobody reads it.
-func (n *notices) unreadFollower(id uint64) *unreadFollower {
+func (n *Notices) unreadFollower(id uint64) *unreadFollower {
 	for i := range n.unread {
 		if n.unread[i].id == id {
 			return &n.unread[i]
@@ -102,12 +69,15 @@ func (n *notices) unreadFollower(id uint64) *unreadFollower {
 }
 
 // withholdCommit removes the commit index from an append to an unread follower, if the next heartbeat may bring it.
-func (n *notices) withholdCommit(m *raftpb.Message) {
+func (n *Notices) withholdCommit(m *raftpb.Message) {
 	f := n.unreadFollower(m.GetTo())
 	if f == nil {
 		return
 	}
-	f.withheld += entryBytes(m.Entries)
+
+	for _, e := range m.Entries {
+		f.withheld += int64(len(e.Data))
+	}
 	if m.GetType() == raftpb.MsgApp && onlyData(m.Entries) && f.withheld < bulkApplyBytes {
 		m.Commit = nil
 	} else {
@@ -116,7 +86,7 @@ func (n *notices) withholdCommit(m *raftpb.Message) {
 }
 
 // onlyData says whether there are entries, and all are the state machine's. A membership change or an empty entry must
-// reach the follower's disk together with the commit index (Replica.Confirm).
+// reach the follower's disk together with the commit index (multiraft.Replica.Confirm).
 func onlyData(entries []*raftpb.Entry) bool {
 	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e *raftpb.Entry) bool {
 		return e.GetType() != raftpb.EntryNormal || len(e.Data) == 0
@@ -125,7 +95,7 @@ func onlyData(entries []*raftpb.Entry) bool {
 
 // leaveToHeartbeat says whether a held notice can be dropped, because its follower has all entries. That is so only
 // once for each acknowledgement: raft also probes followers with empty appends, and repeats those.
-func (n *notices) leaveToHeartbeat(m *raftpb.Message) bool {
+func (n *Notices) leaveToHeartbeat(m *raftpb.Message) bool {
 	f := n.unreadFollower(m.GetTo())
 	if f == nil || f.acked == 0 || f.acked != m.GetIndex() {
 		return false
