@@ -127,11 +127,43 @@ func (p *Partition) applyCommand(e *raftpb.Entry) (bytes int, err error) {
 	case state.CommandList:
 		err = p.tier.applyList(e)
 	case state.CommandImport:
-		bytes, err = p.tier.applyImport(e)
+		bytes, err = p.applyImport(e)
 	case state.CommandMirror:
 		err = p.machine.ApplyMirror(e)
 	}
 	return bytes, err
+}
+
+// applyImport carries out a state.CommandImport, and returns the bytes that it has appended. After the last step of a
+// restore, the partition serves clients.
+func (p *Partition) applyImport(e *raftpb.Entry) (bytes int, err error) {
+	step, groups, err := decodeImport(e)
+	if err != nil {
+		return 0, err
+	}
+	if !p.machine.AwaitsImport(step.From) {
+		p.machine.Apply(e, state.Batches{})
+		return 0, nil
+	}
+	if err := p.appender.Import(step.Batches, step.SkipTo, step.Holes); err != nil {
+		return 0, err
+	}
+
+	bytes = len(step.Batches)
+	effect := state.ImportStep{SkipTo: step.SkipTo, Last: step.Last, Start: step.Start, Shares: groups}
+	start := p.machine.ApplyImport(e, p.appender.Batches(), effect)
+	if !step.Last {
+		return bytes, nil
+	}
+
+	if err := p.moveLogStart(start); err != nil {
+		return bytes, err
+	}
+	p.machine.EndImport(p.LeaderReady)
+	if b := p.manager.cfg.Bucket; b != nil {
+		b.Restored()
+	}
+	return bytes, nil
 }
 
 // moveLogStart passes the applied log start offset on to the segments. The files are removed later (removeOld).

@@ -24,22 +24,6 @@ type CleanState struct {
 	Due, Urgent bool
 }
 
-// askCleaned asks how far the other replicas have compacted, if tombstones or markers can't be removed before that is
-// known. It also asks after each pass that has kept tombstones or markers. The reason is that DeleteAt is the expiry
-// time of the newest of them, which a log that keeps getting new ones never reaches.
-func (u *upkeep) askCleaned(now time.Time) {
-	waits := false
-	_ = u.p.store.With(func(l *segment.Log) error {
-		at := l.State()
-		waits = at.Horizon > 0 || at.DeleteAt >= 0 && (now.UnixMilli() >= at.DeleteAt || at.DurableClean != u.askedClean)
-		u.askedClean = at.DurableClean
-		return nil
-	})
-	if waits {
-		u.p.checker.Cleaned.Ask()
-	}
-}
-
 // PauseCompaction prevents new compaction passes on this replica until resume is called, which must
 // happen once. A running pass continues. One pass never removes both a record and its tombstone or
 // marker, and the other replicas do not learn of that pass during the pause. So a reader that
@@ -117,7 +101,7 @@ func (u *upkeep) lastOfProducer(h record.Header) (last bool) {
 		return false
 	}
 
-	u.p.machine.ReadProducers(func(t *producers.Table) {
+	u.machine.ReadProducers(func(t *producers.Table) {
 		q := t.Get(h.ProducerID)
 		last = q != nil && q.IsLastBatch(h.BaseOffset)
 	})

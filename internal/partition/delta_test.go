@@ -269,19 +269,19 @@ func TestRetentionWaitsForAFollowerThatCatchesUp(t *testing.T) {
 	c.fill(150)
 	p := c.leader.p
 	now := c.clk.Now()
-	free := p.upkeep.retention(now, &c.cfg)
+	free := p.manager.retention(p, now, &c.cfg)
 	r := catchup.Request{Chunks: 1, Session: 1, From: 3, To: 6}
 	p.Receive(transport.Envelope{Kind: transport.KindDeltaRequest, Body: r.Encode()}, c.peer(0, 1))
 	c.settle()
-	if got := p.upkeep.retention(now, &c.cfg); free <= 6 || got != 6 {
+	if got := p.manager.retention(p, now, &c.cfg); free <= 6 || got != 6 {
 		t.Fatalf("retention at %d, without the follower %d", got, free)
 	}
 	c.leader.m.cfg.Limits.PinBytes = 1
-	if got := p.upkeep.retention(now, &c.cfg); got != free {
+	if got := p.manager.retention(p, now, &c.cfg); got != free {
 		t.Fatalf("the cap does not hold: %d", got)
 	}
 	c.leader.m.cfg.Limits.PinBytes = 1 << 30
-	if got := p.upkeep.retention(now.Add(time.Minute), &c.cfg); got != free {
+	if got := p.manager.retention(p, now.Add(time.Minute), &c.cfg); got != free {
 		t.Fatalf("a follower gone for good pins: %d", got)
 	}
 }

@@ -104,7 +104,7 @@ func (c *cluster) expectRetentionAtEndOf(follower *node) {
 	cfg := c.cfg
 	cfg.Segment.RetentionBytes = 1
 	has := follower.p.current().State().End
-	if got := c.leader.p.upkeep.retention(c.clk.Now(), &cfg); got != has {
+	if got := c.leader.p.manager.retention(c.leader.p, c.clk.Now(), &cfg); got != has {
 		c.t.Fatalf("retention at %d, and the follower at %d", got, has)
 	}
 }

@@ -7,16 +7,6 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/state"
 )
 
-// expireProducers proposes to forget the producers that have expired, if this replica leads. Followers only keep track
-// of their ages.
-func (u *upkeep) expireProducers() {
-	p := u.p
-	command := p.machine.Expiry(p.manager.cfg.Clock.Now(), p.manager.topicConfig(p.topic).ProducerExpiry)
-	if command != nil && p.machine.Leading() != notLeading {
-		p.submit(command)
-	}
-}
-
 // memoryStep is the change of the producers' memory after which ProducerMemory is called.
 const memoryStep = 4 << 20
 

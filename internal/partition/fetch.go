@@ -34,7 +34,7 @@ func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 
 	for {
 		if req.Measure == nil && p.mirror.mayHaveFillers(req.Offset) { // Only records that a cluster link has copied need filtering.
-			res, err = p.mirror.fetchWithoutFillers(req)
+			res, err = fetchWithoutFillers(req, p.fetch)
 		} else {
 			res, err = p.fetch(req)
 		}
@@ -85,7 +85,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	case err == nil, errors.Is(err, reader.ErrLogChanged), errors.Is(err, ErrNoSpan):
 		return res, err
 	case p.tier.lacks(err):
-		return p.tier.fetch(req, res, end)
+		return p.tier.fetch(req, res, end, p.fetch)
 	}
 	return res, p.reader.Explain(req.Offset, res.HighWatermark, err)
 }

@@ -1,11 +1,13 @@
 package partition
 
 import (
+	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -14,10 +16,11 @@ import (
 // upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes files that
 // are not needed any more. It also keeps the statistics that compaction needs about this work.
 type upkeep struct {
-	p         *Partition
+	upkeepEnv
+	written   atomic.Int64 // bytes of record batches applied since the partition was opened
 	dirty     atomic.Bool  // something was applied since the last checkpoint
 	unflushed atomic.Int64 // bytes appended since the last flush
-	// readAt is Partition.Written at the last fetch of records, 0 if there was none.
+	// readAt is written at the last fetch of records, 0 if there was none.
 	readAt atomic.Int64
 	polls  followerPolls
 	// durable is a flush whose checkpoint is durable, and whose old files have yet to be removed.
@@ -33,20 +36,37 @@ type upkeep struct {
 	// The manager's step alone uses these.
 	savedAt       time.Time // of the last checkpoint given to the write-ahead log
 	manifestBytes int       // of the last flush
-	retentionAt   time.Time // when retention was last looked at
-	askedClean    int64     // segment.State.DurableClean at the last call of askCleaned
+}
+
+// upkeepEnv is what upkeep needs of its partition and its node.
+type upkeepEnv struct {
+	machine *state.Machine
+	role    *role.Role
+	store   *store.Store
+	clock   clock.Clock
+	logger  *slog.Logger
+
+	flushInterval time.Duration // Limits.FlushInterval
+	nodeUnflushed *atomic.Int64 // the sum of upkeep.unflushed over the node's partitions
+	nodeEnding    *atomic.Bool  // the node flushes its partitions for the last time
+	producers     *state.Totals // of the node
+
+	config        func() TopicConfig
+	enqueue       func(task) // schedules background work
+	markDirty     func()     // schedules a flush, which may be deferred
+	storageFailed func(op string, err error) error
 }
 
 // changed is the callback segment.Env.Changed. It requests a durable checkpoint and schedules a repair step.
 func (u *upkeep) changed() {
 	u.saveDurably()
-	u.p.manager.enqueue(u.p, taskRepair)
+	u.enqueue(taskRepair)
 }
 
 // saveDurably requests a checkpoint with an fsync.
 func (u *upkeep) saveDurably() {
 	u.syncWanted.Store(true)
-	u.p.manager.markDirty(u.p, 0)
+	u.markDirty()
 	u.flushSoon()
 }
 
@@ -56,48 +76,46 @@ func (u *upkeep) flushSoon() {
 		return
 	}
 
-	m := u.p.manager
-	m.later(m.cfg.Limits.FlushInterval, func() {
+	u.clock.AfterFunc(u.flushInterval, func() {
 		u.flushScheduled.Store(false)
 		if u.syncWanted.Load() {
-			m.enqueue(u.p, taskFlush)
+			u.enqueue(taskFlush)
 		}
 	})
 }
 
 // forgetUnflushed takes the partition's unflushed bytes out of the counts.
-func (u *upkeep) forgetUnflushed() { u.p.manager.unflushed.Add(-u.unflushed.Swap(0)) }
+func (u *upkeep) forgetUnflushed() { u.nodeUnflushed.Add(-u.unflushed.Swap(0)) }
 
 // flush makes the segments durable up to the last applied entry. Only then does it give the
 // write-ahead log the checkpoint that says so (docs/internals/raft.md, rule 7).
 func (u *upkeep) flush() {
-	p := u.p
-	r := p.role.Raft()
+	r := u.role.Raft()
 	if r == nil {
 		return
 	}
-	g := p.store.Acquire()
-	defer p.store.Release()
-	if g == nil || p.role.Fault() != nil {
+	g := u.store.Acquire()
+	defer u.store.Release()
+	if g == nil || u.role.Fault() != nil {
 		return
 	}
 	// Cleared before the state is taken: an entry applied from here on makes the partition dirty
 	// again.
 	u.dirty.Store(false)
 	u.forgetUnflushed()
-	now := p.manager.cfg.Clock.Now()
-	applied := p.machine.Checkpoint(now, func(size state.Size) bool { return u.saveDue(now, size) })
+	now := u.clock.Now()
+	applied := u.machine.Checkpoint(now, func(size state.Size) bool { return u.saveDue(now, size) })
 	due := applied.Encode != nil
 	u.olderEntries.settle(r.Status(), applied.Term, now)
 	synced := due && u.syncWanted.Swap(false) // like dirty, it is cleared before the manifest is built
-	flushed, err := p.store.Flush(g)
+	flushed, err := u.store.Flush(g)
 	if err != nil {
-		p.storageFailed("flushing", err)
+		u.storageFailed("flushing", err)
 		return
 	}
 	u.manifestBytes = len(flushed.Manifest)
 	if !due {
-		p.manager.markDirty(p, 0)
+		u.markDirty()
 		if u.syncWanted.Load() {
 			u.flushSoon()
 		}
@@ -115,7 +133,7 @@ func (u *upkeep) flush() {
 			}
 			raise(&u.savedIndex, int64(applied.Index))
 			u.durable.Store(flushed)
-			p.manager.enqueue(p, taskRemoveOld)
+			u.enqueue(taskRemoveOld)
 		}
 	}
 	r.CheckpointLocal(applied.Index, applied.Term, applied.Encode(), flushed.Manifest, durable)
@@ -136,14 +154,13 @@ const (
 // saveDue says whether this flush is followed by a checkpoint. With a large state or manifest, some flushes skip the
 // checkpoint, unless the write-ahead log waits for one or the node stops. A restart then has more entries to apply.
 func (u *upkeep) saveDue(now time.Time, size state.Size) bool {
-	p := u.p
-	if !u.saveWanted.Load() && !p.manager.ending.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
+	if !u.saveWanted.Load() && !u.nodeEnding.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
 		return false
 	}
-	if size.Archive+size.Shares <= smallArchive || u.saveWanted.Load() || p.manager.ending.Load() {
+	if size.Archive+size.Shares <= smallArchive || u.saveWanted.Load() || u.nodeEnding.Load() {
 		return true
 	}
-	bytes := p.manager.stats.producers.Bytes.Used() + int64(size.Shares)
+	bytes := u.producers.Bytes.Used() + int64(size.Shares)
 	pause := time.Duration(bytes/(savedPerSecond/1000)) * time.Millisecond
 	return now.Sub(u.savedAt) >= pause
 }
@@ -160,9 +177,8 @@ func raise(v *atomic.Int64, n int64) {
 
 // writeback writes the appended records to the disk, so that the next flush has little left to do.
 func (u *upkeep) writeback() {
-	p := u.p
 	unread := u.unread()
-	_ = p.store.With(func(l *segment.Log) error {
+	_ = u.store.With(func(l *segment.Log) error {
 		l.Writeback(iosched.Flush, unread)
 		return nil
 	})
@@ -176,21 +192,20 @@ const cachedAfterRead = 256 << 20
 // is so for a follower that neither clients nor compaction read. Then the cache holds the records
 // of leaders for longer, and the next writes reuse the freed pages.
 func (u *upkeep) unread() bool {
-	p, at := u.p, u.readAt.Load()
-	fetched := at != 0 && p.Written()-at <= cachedAfterRead
-	return p.Leading() == notLeading && !fetched && !p.manager.topicConfig(p.topic).Compaction.Enabled
+	at := u.readAt.Load()
+	fetched := at != 0 && u.written.Load()-at <= cachedAfterRead
+	return u.machine.Leading() == notLeading && !fetched && !u.config().Compaction.Enabled
 }
 
 // removeRetired removes the generations that are no longer needed.
 func (u *upkeep) removeRetired() {
-	p := u.p
-	g := p.store.Acquire()
-	defer p.store.Release()
+	g := u.store.Acquire()
+	defer u.store.Release()
 	if g == nil {
 		return
 	}
-	if err := p.store.RemoveRetired(); err != nil {
-		p.logger.Error("failed to remove a replaced segment directory; retrying at the next start", "error", err)
+	if err := u.store.RemoveRetired(); err != nil {
+		u.logger.Error("failed to remove a replaced segment directory; retrying at the next start", "error", err)
 	}
 }
 
@@ -199,89 +214,8 @@ func (u *upkeep) removeRetired() {
 // be repaired, compacted or trimmed.
 func (u *upkeep) stopIfFailed(l *segment.Log) {
 	if err := l.State().Failure; err != nil {
-		_ = u.p.storageFailed("changing the files of", err)
+		_ = u.storageFailed("changing the files of", err)
 	}
-}
-
-// maintain does the periodic work:
-//
-//  1. Stop the node if the segments have failed. Give them the topic's present configuration.
-//  2. If the topic is compacted, close an old active segment, and ask how far the other replicas have compacted.
-//  3. Note which producers and consumers are quiet.
-//  4. If this replica leads, propose a later log start if retention asks for it.
-//  5. Remove the files below the log start, and a staged full copy that is obsolete because entries were applied up to
-//     its index. On a full disk, also remove the part of a file that lies below the log start.
-func (u *upkeep) maintain() {
-	p := u.p
-	now := p.manager.cfg.Clock.Now()
-	cfg := p.manager.topicConfig(p.topic)
-	_ = p.store.With(func(l *segment.Log) error {
-		u.stopIfFailed(l)
-		l.SetConfig(cfg.Segment)
-		if cfg.Compaction.Enabled && l.CloseOld(now) {
-			p.manager.markDirty(p, 0)
-		}
-		return nil
-	})
-	if cfg.Compaction.Enabled {
-		u.askCleaned(now)
-	}
-	if sweep := p.machine.NoteQuiet(p.manager.quietProducers()); sweep {
-		p.manager.enqueue(p, taskSweep)
-	}
-	u.polls.age(now)
-	p.server.Tidy(now)
-	if p.Leading() != notLeading && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
-		if due := u.retentionAt.Add(p.manager.cfg.Limits.RetentionInterval); !now.Before(due) {
-			u.retentionAt = now
-			if start := u.retention(clock.Expiry(p.manager.cfg.Clock), &cfg); start > p.offsets.LogStart() {
-				p.submit(&state.CommandProposal{Kind: state.CommandLogStart, Arg: start})
-			}
-		}
-	}
-	u.removeOld()
-	u.shorten()
-	p.unstageUpTo(p.machine.AppliedIndex())
-}
-
-// retention returns the offset at which the log may start by the topic's configuration. Records
-// that a follower has yet to fetch are kept, until the log has grown by Limits.PinBytes beyond
-// retention.bytes.
-func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
-	p := u.p
-	_ = p.store.With(func(l *segment.Log) error {
-		if l.State().Start > p.offsets.LogStart() {
-			return nil // The oldest records are in object storage, where package tier enforces retention.
-		}
-		start = p.shares.Retained(p.Tier().Retention(cfg, now), func(r Retention) int64 {
-			under := cfg.Segment
-			under.RetentionAge = r.Age
-			return min(segment.StartInOversized(l, l.RetentionStart(now, under), under), p.offsets.HighWatermark())
-		})
-		over := int64(0)
-		if cfg.Segment.RetentionBytes >= 0 {
-			over = l.Size() - cfg.Segment.RetentionBytes
-		}
-		if over < p.manager.cfg.Limits.PinBytes {
-			start = p.server.Pinned(now, start)
-		}
-		return nil
-	})
-	return start
-}
-
-// shorten frees the deleted part of the first segment if the disk is full.
-func (u *upkeep) shorten() {
-	p := u.p
-	if p.manager.writable(false) == nil {
-		return
-	}
-	_ = p.store.With(func(l *segment.Log) error {
-		if err := segment.Shorten(l, &p.manager.shortening); err != nil {
-			p.logger.Warn("failed to reclaim the disk space of deleted records", "error", err)
-		}
-		return nil
-	})
 }
 
 // removeOld removes the files that the last durable checkpoint omits.
@@ -291,7 +225,7 @@ func (u *upkeep) removeOld() {
 		return
 	}
 	if err := flushed.Durable(); err != nil {
-		u.p.logger.Error("removing old segments", "error", err)
+		u.logger.Error("removing old segments", "error", err)
 		u.durable.CompareAndSwap(nil, flushed) // the next maintenance tries again
 	}
 }

@@ -174,7 +174,7 @@ func TestOnlyUnreadFollowersLeaveThePageCache(t *testing.T) {
 	m := &Manager{cfg: ManagerConfig{Configs: func(string) TopicConfig { return cfg }}}
 	p := &Partition{manager: m, machine: state.New(state.Config{})}
 	p.meter.node = &m.traffic
-	p.upkeep.p = p
+	p.upkeep.upkeepEnv = upkeepEnv{machine: p.machine, config: func() TopicConfig { return cfg }}
 	for _, step := range []struct {
 		name   string
 		do     func()
@@ -184,8 +184,8 @@ func TestOnlyUnreadFollowersLeaveThePageCache(t *testing.T) {
 		{"a leader", func() { p.machine.BeginTerm(2, true) }, false},
 		{"a follower again", func() { p.machine.StopServing() }, true},
 		{"after a fetch", func() { p.NoteFetched(1) }, false},
-		{"some writes later", func() { p.written.Add(cachedAfterRead / 2) }, false},
-		{"many writes later", func() { p.written.Add(cachedAfterRead) }, true},
+		{"some writes later", func() { p.upkeep.written.Add(cachedAfterRead / 2) }, false},
+		{"many writes later", func() { p.upkeep.written.Add(cachedAfterRead) }, true},
 		{"with compaction", func() { cfg.Compaction.Enabled = true }, false},
 	} {
 		if step.do(); p.upkeep.unread() != step.unread {

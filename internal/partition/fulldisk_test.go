@@ -153,7 +153,7 @@ func TestAFullFollowerDoesNotHoldUpRetention(t *testing.T) {
 			c.advance(5 * time.Second)
 		}
 		p := c.leader.p
-		if got := p.upkeep.retention(c.clk.Now(), &c.cfg); got != p.HighWatermark() {
+		if got := p.manager.retention(p, c.clk.Now(), &c.cfg); got != p.HighWatermark() {
 			t.Errorf("repair=%v: retention stops at %d of %d", repair, got, p.HighWatermark())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"uuid"
 
+	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -28,7 +29,12 @@ type JoinRequest struct {
 // joining has the batches that wait until the coordinator has said that the partition belongs to their transaction. A
 // producer's batches stay in order, and do not delay the batches of other producers.
 type joining struct {
-	p *Partition
+	machine *state.Machine
+	role    *role.Role
+	held    *heldBatches
+	// join is ManagerConfig.Join. It adds the partition's name to the request.
+	join func(req JoinRequest, done func(number int64, err error))
+
 	// mu is held while batches of transactions are enqueued, so that none overtakes another. It is
 	// taken before the state machine's lock.
 	mu      sync.Mutex
@@ -40,11 +46,11 @@ type joining struct {
 func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	id := pr.Header.ProducerID
 	j.mu.Lock()
-	open, ended := j.p.machine.TransactionOf(id, pr.Header.ProducerEpoch)
+	open, ended := j.machine.TransactionOf(id, pr.Header.ProducerEpoch)
 	pr.lastEnded = ended
 	before := j.waiting[id]
 	if len(before) == 0 && (pr.Transaction.Number != 0 || open) {
-		j.p.held.propose(r, pr)
+		j.held.propose(r, pr)
 		j.mu.Unlock()
 		return
 	}
@@ -63,26 +69,33 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 
 // ask asks the coordinator for the transaction number of pr, which is its producer's first waiting batch.
 func (j *joining) ask(pr *produceProposal) {
-	join := j.p.manager.cfg.Join
-	if join == nil {
-		j.answered(pr, 0, fmt.Errorf("%w: this node knows no coordinators of transactions", ErrInvalidRecord))
+	req := JoinRequest{
+		ID: pr.Transaction.ID, ProducerID: pr.Header.ProducerID, Epoch: pr.Header.ProducerEpoch,
+		Add: pr.Transaction.Joins,
+	}
+	j.join(req, func(number int64, err error) { j.answered(pr, number, err) })
+}
+
+// join calls ManagerConfig.Join for a partition.
+func (m *Manager) join(id *identity, req JoinRequest, done func(number int64, err error)) {
+	if m.cfg.Join == nil {
+		done(0, fmt.Errorf("%w: this node knows no coordinators of transactions", ErrInvalidRecord))
 		return
 	}
-	join(JoinRequest{
-		ID: pr.Transaction.ID, ProducerID: pr.Header.ProducerID, Epoch: pr.Header.ProducerEpoch,
-		Topic: j.p.topic, TopicID: j.p.topicID, Partition: j.p.index, Add: pr.Transaction.Joins,
-	}, func(number int64, err error) { j.answered(pr, number, err) })
+
+	req.Topic, req.TopicID, req.Partition = id.topic, id.topicID, id.index
+	m.cfg.Join(req, done)
 }
 
 // answered handles the coordinator's response. It proposes or fails the first waiting batch, together with the
 // following batches of the same transaction.
 func (j *joining) answered(first *produceProposal, number int64, err error) {
 	id := first.Header.ProducerID
-	r := j.p.role.Raft()
+	r := j.role.Raft()
 	if err == nil && r == nil {
 		err = multiraft.ErrStopped
 	}
-	_, ended := j.p.machine.TransactionOf(id, first.Header.ProducerEpoch)
+	_, ended := j.machine.TransactionOf(id, first.Header.ProducerEpoch)
 	if !first.Transaction.Joins && first.lastEnded < ended {
 		// A transaction of this producer has ended here while the batch waited. A producer adds the partition to a new
 		// transaction only after the previous transaction's markers are written. So the batch belongs to the ended
@@ -91,7 +104,7 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 		number = min(number, ended)
 	}
 	if err != nil {
-		j.p.machine.Refused(&first.Header)
+		j.machine.Refused(&first.Header)
 	}
 	j.mu.Lock()
 	all := j.waiting[id]
@@ -108,7 +121,7 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	if err == nil {
 		for _, pr := range same {
 			pr.Transaction.Number = number
-			j.p.held.propose(r, pr)
+			j.held.propose(r, pr)
 		}
 	}
 	j.mu.Unlock()

@@ -36,14 +36,7 @@ func (p *Partition) LeaderLost(term uint64) {
 // Barrier calls done with nil once a quorum has confirmed that this replica leads and everything
 // committed before the call is applied here, or with an error. It does not block. done is called
 // once, on any goroutine, and must not block.
-func (p *Partition) Barrier(done func(error)) {
-	r, err := p.role.Leader()
-	if err != nil {
-		done(err)
-		return
-	}
-	r.ReadIndex(done)
-}
+func (p *Partition) Barrier(done func(error)) { p.role.Barrier(done) }
 
 // Confirm waits until a quorum has confirmed that this replica leads, and everything committed
 // before the call is applied here.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -35,7 +36,16 @@ func MirrorRefusal(m *metadata.Mirror) error {
 type MirrorState = state.MirrorState
 
 // Mirror is the part of a partition through which a link writes. It is safe for concurrent use.
-type Mirror struct{ p *Partition }
+type Mirror struct {
+	machine *state.Machine
+	offsets *state.Offsets
+	role    *role.Role
+	clock   clock.Clock
+
+	writable   func() error // see ManagerConfig.Writable
+	recovering func() bool  // see ManagerConfig.Recovering
+	localStart func() int64 // see Tier.LocalStart
+}
 
 // Mirror returns the partition's interface for cluster links.
 func (p *parts) Mirror() *Mirror { return &p.mirror }
@@ -44,7 +54,7 @@ func (p *parts) Mirror() *Mirror { return &p.mirror }
 type Position = state.Position
 
 // Position returns the present position.
-func (m *Mirror) Position() Position { return m.p.machine.Position() }
+func (m *Mirror) Position() Position { return m.machine.Position() }
 
 // Change replaces the MirrorState with next through the Raft log, and updates at. If forget is set, the partition also
 // drops all producers and open transactions.
@@ -61,7 +71,7 @@ func (m *Mirror) Change(ctx context.Context, at *Position, next MirrorState, for
 
 // Append commits the batches of a copy, and updates at. After an error some may be committed.
 func (m *Mirror) Append(ctx context.Context, at *Position, c *Copy) error {
-	if err := m.p.manager.writable(false); err != nil {
+	if err := m.writable(); err != nil {
 		return err
 	}
 	if err := m.write(ctx, at, c.entries...); err != nil {
@@ -72,11 +82,11 @@ func (m *Mirror) Append(ctx context.Context, at *Position, c *Copy) error {
 }
 
 func (m *Mirror) write(ctx context.Context, at *Position, entries ...[]byte) (first error) {
-	r, err := m.p.role.Leader()
+	r, err := m.role.Leader()
 	if err != nil {
 		return err
 	}
-	if m.p.manager.recovering(m.p) {
+	if m.recovering() {
 		return errRecovering
 	}
 	w := state.NewMirrorWrite(at)
@@ -85,7 +95,7 @@ func (m *Mirror) write(ctx context.Context, at *Position, entries ...[]byte) (fi
 		r.Enqueue(w.Proposal(i, data, done))
 	}
 	for range entries {
-		outcome, err := clock.Recv(m.p.manager.cfg.Clock, ctx, done)
+		outcome, err := clock.Recv(m.clock, ctx, done)
 		first = cmp.Or(first, err, outcome)
 	}
 	return first
@@ -93,23 +103,23 @@ func (m *Mirror) write(ctx context.Context, at *Position, entries ...[]byte) (fi
 
 // mayHaveFillers reports whether a fetch from offset may meet filler batches.
 func (m *Mirror) mayHaveFillers(offset int64) bool {
-	if offset < m.p.offsets.Filled() {
+	if offset < m.offsets.Filled() {
 		return true
 	}
 
 	// A restore never applies the records that stay in object storage, so Filled does not cover their fillers.
-	return m.p.machine.Imported() && offset < m.p.tier.LocalStart()
+	return m.machine.Imported() && offset < m.localStart()
 }
 
-// fetchWithoutFillers wraps Partition.fetch and omits filler batches, on which some clients stall. If only fillers are
+// fetchWithoutFillers wraps fetch and omits filler batches, on which some clients stall. If only fillers are
 // left, it returns the last one, which tells the client where the log ends.
-func (m *Mirror) fetchWithoutFillers(req FetchRequest) (FetchResult, error) {
+func fetchWithoutFillers(req FetchRequest, fetch func(FetchRequest) (FetchResult, error)) (FetchResult, error) {
 	if req.SpanFrom > 0 {
 		return FetchResult{}, ErrNoSpan // A range of a file can't be filtered.
 	}
 
 	for {
-		res, err := m.p.fetch(req)
+		res, err := fetch(req)
 		if err != nil || len(res.Records) == 0 {
 			return res, err
 		}

@@ -86,5 +86,5 @@ func (p *Partition) DeleteRecords(offset int64, done func(low int64, err error))
 		}
 		done(p.offsets.LogStart(), nil)
 	}
-	p.submit(&state.CommandProposal{Kind: state.CommandLogStart, Arg: offset, Respond: respond})
+	p.tier.submitTrim(&state.CommandProposal{Kind: state.CommandLogStart, Arg: offset, Respond: respond})
 }

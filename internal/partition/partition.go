@@ -39,7 +39,7 @@ type Partition struct {
 	logger  *slog.Logger
 
 	parts
-	upkeep upkeep // flushing, checkpoints and retention
+	upkeep upkeep // flushing and checkpoints
 	// watchers is allocated apart, so that an abandoned fetch session does not keep a closed partition in memory.
 	watchers *Watchers
 
@@ -50,10 +50,10 @@ type Partition struct {
 	inFlightBytes atomic.Int64 // between Produce and done
 	held          heldBatches
 	filling       segment.Filling // tracks how full the newest extent is; only the write-ahead log's writer uses it
-	written       atomic.Int64    // bytes of record batches applied since it was opened
 
-	joining   joining
-	scheduled scheduled
+	joining    joining
+	scheduled  scheduled
+	maintained maintained
 }
 
 // identity names a replica of a partition.
@@ -94,7 +94,7 @@ func (p *Partition) LastStable() int64 { return p.offsets.LastStable() }
 
 // Written returns how many bytes of record batches were applied here since the partition was
 // opened.
-func (p *Partition) Written() int64 { return p.written.Load() }
+func (p *Partition) Written() int64 { return p.upkeep.written.Load() }
 
 // LogStart returns the offset of the first record that may be read.
 func (p *Partition) LogStart() int64 { return p.offsets.LogStart() }

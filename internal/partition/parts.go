@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
@@ -86,12 +87,57 @@ func (p *Partition) addParts(dir string) {
 		Logger: p.logger,
 	})
 
-	p.shares.applied = p.machine.ShareView()
 	p.meter = trafficMeter{node: &p.manager.traffic, topic: p.topic}
 	p.held = heldBatches{holder: cfg.Remote, raftGroup: p.raftGroup}
-	p.upkeep.p = p
-	p.joining.p, p.shares.p, p.tier.p, p.mirror.p = p, p, p, p
 	p.watchers = new(Watchers)
+	p.manager.connect(p)
+}
+
+// connect gives upkeep, joining, Tier, Mirror and Shares what they need of their partition and of the node.
+func (m *Manager) connect(p *Partition) {
+	clk := m.cfg.Clock
+	config := func() TopicConfig { return m.topicConfig(p.topic) }
+	enqueue := func(t task) { m.enqueue(p, t) }
+
+	p.upkeep.upkeepEnv = upkeepEnv{
+		machine: p.machine, role: p.role, store: p.store, clock: clk, logger: p.logger,
+		flushInterval: m.cfg.Limits.FlushInterval, nodeUnflushed: &m.unflushed, nodeEnding: &m.ending,
+		producers: &m.stats.producers, config: config, enqueue: enqueue, storageFailed: p.storageFailed,
+		markDirty: func() { m.markDirty(p, 0) },
+	}
+	p.joining = joining{
+		machine: p.machine, role: p.role, held: &p.held,
+		join: func(req JoinRequest, done func(int64, error)) { m.join(&p.identity, req, done) },
+	}
+	p.tier.tierEnv = tierEnv{
+		raftGroup: p.raftGroup, folder: objformat.FolderOf(p.topicID, p.index), bucket: m.cfg.Bucket, clock: clk,
+		machine: p.machine, offsets: p.offsets, role: p.role, store: p.store, reader: p.reader, health: p.health,
+		config: config, enqueue: enqueue, pinned: p.server.Pinned, copying: p.stager.Busy,
+		writable: func() error { return m.writable(p.internal) },
+	}
+	p.mirror = Mirror{
+		machine: p.machine, offsets: p.offsets, role: p.role, clock: clk, localStart: p.tier.LocalStart,
+		writable:   func() error { return m.writable(false) },
+		recovering: func() bool { return m.recovering(p) },
+	}
+
+	p.shares.applied = p.machine.ShareView()
+	p.shares.sharesEnv = sharesEnv{
+		machine: p.machine, offsets: p.offsets, role: p.role, clock: clk, logger: p.logger,
+		counts: &m.stats.shares, budget: &m.stats.scheduleBudget,
+		fetch: p.Fetch, noteFetched: p.NoteFetched, config: config, startUnder: p.tier.startUnder,
+		deadRecords: func(group string) {
+			if m.cfg.DeadRecords != nil {
+				m.cfg.DeadRecords(p, group)
+			}
+		},
+		needs: func(group string) ShareNeeds {
+			if m.cfg.ShareNeeds == nil {
+				return ShareNeeds{}
+			}
+			return m.cfg.ShareNeeds(group, p.topic)
+		},
+	}
 }
 
 // Receive implements multiraft.StateMachine. It only routes messages: work that needs a disk is left to the manager's

@@ -23,7 +23,7 @@ const (
 	taskServe                      // send records to replicas that catch up
 	taskStage                      // fetch the records of a snapshot
 	taskRetire                     // remove generations that are not needed any more
-	taskMaintain                   // retention, and the removal of files: see upkeep.maintain
+	taskMaintain                   // retention, and the removal of files: see Manager.maintain
 	taskRepair                     // replace corrupt records
 	taskProof                      // compare this replica with the others
 	taskExpire                     // look for idempotent producers that have expired
@@ -161,7 +161,7 @@ func (p *Partition) run(t task) (again task) {
 		p.upkeep.flush()
 	}
 	if t&taskMaintain != 0 {
-		p.upkeep.maintain()
+		p.manager.maintain(p)
 	}
 	if t&(taskMaintain|taskOffload) != 0 {
 		p.tier.offload()
@@ -170,7 +170,7 @@ func (p *Partition) run(t task) (again task) {
 		p.upkeep.removeOld()
 	}
 	if t&taskExpire != 0 {
-		p.upkeep.expireProducers()
+		p.manager.expireProducers(p)
 	}
 	if t&taskSweep != 0 && !p.machine.Sweep(p.manager.quietProducers()) {
 		again |= taskSweep
@@ -317,7 +317,7 @@ func (m *Manager) later(d time.Duration, f func()) { m.cfg.Clock.AfterFunc(d, f)
 // flushed.
 func (m *Manager) markDirty(p *Partition, bytes int) {
 	var t task
-	written := p.written.Add(int64(bytes))
+	written := p.upkeep.written.Add(int64(bytes))
 	m.unflushed.Add(int64(bytes))
 	if n := p.upkeep.unflushed.Add(int64(bytes)); n >= m.cfg.Limits.FlushBytes && n-int64(bytes) < m.cfg.Limits.FlushBytes {
 		t |= taskFlush

@@ -3,12 +3,14 @@ package partition
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -21,8 +23,8 @@ import (
 // Only one Raft command is in flight at a time. The next one batches the operations of all groups
 // that have arrived meanwhile.
 type Shares struct {
-	p       *Partition
-	seen    atomic.Uint64 // Partition.Leading at the last call of follow
+	sharesEnv
+	seen    atomic.Uint64 // state.Machine.Leading at the last call of follow
 	led     atomic.Bool   // whether the field lead is set
 	watched atomic.Bool   // fetches wait for records
 
@@ -31,6 +33,26 @@ type Shares struct {
 	lead     *shareLead        // nil until a share group needs this leader
 	after    []func()          // callbacks that unlock runs
 	received *receivedHandover // may be nil
+}
+
+// sharesEnv is what Shares needs of its partition and its node.
+type sharesEnv struct {
+	machine *state.Machine
+	offsets *state.Offsets
+	role    *role.Role
+	clock   clock.Clock
+	logger  *slog.Logger
+	counts  *ShareCounts
+	budget  *share.Budget
+
+	fetch       func(FetchRequest) (FetchResult, error)
+	noteFetched func(bytes int)
+	deadRecords func(group string) // see ManagerConfig.DeadRecords
+
+	// These are for retention.
+	config     func() TopicConfig
+	needs      func(group string) ShareNeeds
+	startUnder func(Retention) int64 // see Tier.startUnder
 }
 
 // shareLead is a leader's unreplicated share group state for one term.
@@ -111,14 +133,14 @@ func (s *Shares) answer(done func(error), err error) {
 	}
 }
 
-func (s *Shares) now(l *shareLead) time.Duration { return s.p.manager.cfg.Clock.Now().Sub(l.began) }
+func (s *Shares) now(l *shareLead) time.Duration { return s.clock.Now().Sub(l.began) }
 
 // follow is called when the leadership may have changed.
 //
 // It drops the locks of a term that has ended. On a new leader it also reports the records that wait for a dead-letter
 // topic.
 func (s *Shares) follow() {
-	term := s.p.machine.Leading()
+	term := s.machine.Leading()
 	if s.seen.Swap(term) == term && term != 0 {
 		return
 	}
@@ -143,7 +165,7 @@ func (s *Shares) follow() {
 // dropEnded forgets the locks of a term that has ended.
 func (s *Shares) dropEnded() {
 	l := s.lead
-	if l == nil || l.term == s.p.machine.Leading() {
+	if l == nil || l.term == s.machine.Leading() {
 		return
 	}
 	s.sendHandover(l)
@@ -176,12 +198,12 @@ func (s *Shares) leading() (*shareLead, error) {
 		return s.lead, nil
 	}
 	s.led.Store(true) // before the term is read, so that follow can't miss its end
-	term := s.p.machine.Leading()
+	term := s.machine.Leading()
 	if term == 0 {
 		s.led.Store(false)
 		return nil, multiraft.ErrNotLeader
 	}
-	s.lead = &shareLead{term: term, began: s.p.manager.cfg.Clock.Now(), queues: map[string]*shareQueue{}}
+	s.lead = &shareLead{term: term, began: s.clock.Now(), queues: map[string]*shareQueue{}}
 	if !s.applied.Groups().Empty() {
 		s.lead.unknownLocks.Below = s.applied.End()
 		s.inherit(s.lead)
@@ -220,7 +242,7 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 	if err != nil {
 		return nil, err
 	}
-	queue.Budget = &s.p.manager.stats.scheduleBudget
+	queue.Budget = s.budget
 	queue.Configure(set, s.now(l))
 	queue.SetUnknownLocks(l.unknownLocks, s.now(l))
 	l.queues[group] = &shareQueue{Queue: queue, lead: l, group: group, batchBytes: 64 << 10}
@@ -230,7 +252,7 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 // advance brings a queue's delivery schedule up to date, if it has one.
 func (s *Shares) advance(q *shareQueue) {
 	if q.Settings.Any() {
-		q.Advance(clock.Earliest(s.p.manager.cfg.Clock).UnixMilli(), s.applied.Start())
+		q.Advance(clock.Earliest(s.clock).UnixMilli(), s.applied.Start())
 	}
 }
 
@@ -266,11 +288,11 @@ func (s *Shares) setTimer(q *shareQueue) {
 		q.timer.Reset(max(due-s.now(l), 0))
 		return
 	}
-	q.timer = s.p.manager.cfg.Clock.AfterFunc(max(due-s.now(l), 0), func() {
+	q.timer = s.clock.AfterFunc(max(due-s.now(l), 0), func() {
 		s.lock()
 		defer s.unlock()
 		if q.due = 0; s.serves(q) {
-			s.p.manager.stats.shares.Expired.Add(q.Expire(s.now(l)))
+			s.counts.Expired.Add(q.Expire(s.now(l)))
 			s.changed(q, nil)
 		}
 	})
@@ -288,7 +310,7 @@ func (s *Shares) propose(l *shareLead) {
 	l.proposed++
 	c := &state.CommandProposal{Kind: state.CommandShare, Arg: int64(l.term), Body: body}
 	c.Respond = func(err error) { s.ended(l, changes, err) }
-	s.after = append(s.after, func() { s.p.submit(c) })
+	s.after = append(s.after, func() { s.role.Submit(c) })
 }
 
 // ended is called with the outcome of a command.
@@ -319,7 +341,7 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 		l.busy, l.applied = false, l.proposed
 		return
 	}
-	s.p.manager.cfg.Clock.AfterFunc(sharePause, func() {
+	s.clock.AfterFunc(sharePause, func() {
 		s.lock()
 		defer s.unlock()
 		l.busy = false
@@ -343,9 +365,8 @@ func (s *Shares) opApplied(op *share.Op) {
 
 // reportDead schedules a call of ManagerConfig.DeadRecords if op has records for the dead-letter topic.
 func (s *Shares) reportDead(op share.Op) {
-	tell := s.p.manager.cfg.DeadRecords
-	if tell != nil && slices.ContainsFunc(op.Marks, func(m share.Mark) bool { return m.Status.Dead() }) {
-		s.after = append(s.after, func() { tell(s.p, op.Group) })
+	if slices.ContainsFunc(op.Marks, func(m share.Mark) bool { return m.Status.Dead() }) {
+		s.after = append(s.after, func() { s.deadRecords(op.Group) })
 	}
 }
 
@@ -391,14 +412,14 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 		done = nil
 	}
 	for t, n := range tally {
-		s.p.manager.stats.shares.Acknowledged[t].Add(n)
+		s.counts.Acknowledged[t].Add(n)
 	}
 	if release {
 		q.Release(m.ID, m.Via)
 	}
 	if renewed := done; tally[share.Renew] > 0 && done != nil { // a deposed leader's locks mean nothing
 		done = func(err error) {
-			s.p.Barrier(func(quorum error) { renewed(cmp.Or(err, quorum, s.p.role.StillLeads(q.lead.term))) })
+			s.role.Barrier(func(quorum error) { renewed(cmp.Or(err, quorum, s.role.StillLeads(q.lead.term))) })
 		}
 	}
 	s.changed(q, done)
@@ -450,7 +471,7 @@ func (s *Shares) Limit(group string) share.Limit {
 	if s.lead != nil && s.lead.queues[group] != nil {
 		q := s.lead.queues[group]
 		s.advance(q)
-		return q.Limit(s.p.Readable(q.Settings.Committed))
+		return q.Limit(s.offsets.Readable(q.Settings.Committed))
 	}
 	return s.applied.Groups().Limit(group)
 }

@@ -59,7 +59,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 		return s.lockJobs(q, t, maxBytes, w, m.Reserve)
 	}
 	committed := q.Settings.Committed
-	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(committed)
+	d, end := Delivery{member: m.ID, queue: q}, s.offsets.Readable(committed)
 	q.divide(t, end, w)
 	for from, reads := int64(0), 0; reads < maxShareReads && (t.Taken == 0 || len(d.Records) < maxBytes); reads++ {
 		q.Skip(0, s.applied.Start()) // A group may have been set to an offset below the log start.
@@ -74,7 +74,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 		}
 		s.unlock()
 		var res FetchResult
-		res, err = s.p.Fetch(req)
+		res, err = s.fetch(req)
 		s.lock()
 		if !s.serves(q) {
 			return Delivery{}, multiraft.ErrNotLeader
@@ -168,7 +168,7 @@ func wasAborted(h *record.Header, res *FetchResult) bool {
 func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 	l := d.queue.lead
 	if d.unsent != nil {
-		s.p.Barrier(func(err error) {
+		s.role.Barrier(func(err error) {
 			if err == nil {
 				err = s.confirmJobs(d)
 			}
@@ -181,10 +181,10 @@ func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 	proven := l == s.lead && l == since.lead && (l.applied > since.proposed || recordsCommitted)
 	s.unlock()
 	if proven {
-		done(s.p.role.StillLeads(l.term))
+		done(s.role.StillLeads(l.term))
 		return
 	}
-	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.role.StillLeads(l.term))) })
+	s.role.Barrier(func(err error) { done(cmp.Or(err, s.role.StillLeads(l.term))) })
 }
 
 // confirmJobs marks a delivery's locks as sent, so that they are passed to the next leader. It fails if the term has
@@ -201,9 +201,9 @@ func (s *Shares) confirmJobs(d *Delivery) error {
 
 // Sent updates the metrics for a delivery that is sent to its member.
 func (s *Shares) Sent(d *Delivery) {
-	s.p.NoteFetched(len(d.Records))
+	s.noteFetched(len(d.Records))
 	for _, m := range d.Locked {
-		s.p.manager.stats.shares.Delivered.Add(m.End - m.First)
+		s.counts.Delivered.Add(m.End - m.First)
 	}
 }
 
@@ -282,7 +282,7 @@ func (s *Shares) wake(q *shareQueue) {
 		q.coming.Notify(q.waiters[0].c)
 		return
 	}
-	end := s.p.Readable(q.Settings.Committed)
+	end := s.offsets.Readable(q.Settings.Committed)
 	if len(q.waiters) > 0 && (q.Ready(end, 1) > 0 || q.CanRead(end)) {
 		q.waiters[0].fire()
 	}

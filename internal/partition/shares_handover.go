@@ -46,7 +46,7 @@ func (q *shareQueue) forget(u *unsentLocks) {
 
 // sendHandover sends the locks and delays of an ended term to the other replicas.
 func (s *Shares) sendHandover(l *shareLead) {
-	r := s.p.role.Raft()
+	r := s.role.Raft()
 	if r == nil || s.applied.Groups().Empty() {
 		return
 	}
@@ -72,7 +72,7 @@ func (s *Shares) sendHandover(l *shareLead) {
 func (s *Shares) receive(body []byte) {
 	h, err := share.DecodeHandover(body)
 	if err != nil {
-		s.p.logger.Warn("failed to decode the previous leader's share group locks", "error", err)
+		s.logger.Warn("failed to decode the previous leader's share group locks", "error", err)
 		return
 	}
 	s.lock()
@@ -81,8 +81,8 @@ func (s *Shares) receive(body []byte) {
 		return
 	}
 	term := h.Term
-	s.received = &receivedHandover{h, s.p.manager.cfg.Clock.Now()}
-	s.p.manager.cfg.Clock.AfterFunc(handoverKept, func() {
+	s.received = &receivedHandover{h, s.clock.Now()}
+	s.clock.AfterFunc(handoverKept, func() {
 		s.lock()
 		defer s.unlock()
 		if s.received != nil && s.received.Term == term {

@@ -29,7 +29,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
 	settings := q.Settings
-	end := s.p.Readable(settings.Committed)
+	end := s.offsets.Readable(settings.Committed)
 	q.Skip(0, s.applied.Start()) // A group may have been set to an offset below the log start.
 	aheadErr := s.readAhead(q, t, end, reserve)
 	if !s.serves(q) {
@@ -56,7 +56,10 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *
 	d.unsent.marks = marks
 	q.unsent = append(q.unsent, d.unsent)
 
-	reader := jobReader{p: s.p, left: slices.Clone(marks), maxBytes: maxBytes, exact: takenBefore > 0, recordBytes: q.recordBytes, reserve: reserve}
+	reader := jobReader{
+		fetch: s.fetch, reserve: reserve, left: slices.Clone(marks),
+		maxBytes: maxBytes, exact: takenBefore > 0, recordBytes: q.recordBytes,
+	}
 	s.unlock()
 	err := reader.run()
 	s.lock()
@@ -113,7 +116,7 @@ func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64, reser
 			Reserve: reserve,
 		}
 		s.unlock()
-		res, err := s.p.Fetch(req)
+		res, err := s.fetch(req)
 		if err == nil && len(res.Records) == 0 && !res.More {
 			r.To = end // Compaction has left nothing.
 		}
@@ -185,7 +188,7 @@ func listJobs(r *share.Reading, res *FetchResult) (bytes int) {
 // jobReader reads the records of locked jobs, and trims their batches to just those records.
 // Otherwise a batch with many jobs of one key would be sent once per job.
 type jobReader struct {
-	p           *Partition
+	fetch       func(FetchRequest) (FetchResult, error)
 	maxBytes    int
 	exact       bool  // not even the first batch may exceed maxBytes
 	recordBytes int64 // an estimate
@@ -202,7 +205,7 @@ func (r *jobReader) run() error {
 	var buf []byte
 	for spent := 0; len(r.left) > 0 && spent < jobStepBytes; spent += max(len(buf), leastJobRead) {
 		next := r.left[0]
-		res, err := r.p.Fetch(FetchRequest{
+		res, err := r.fetch(FetchRequest{
 			Offset: next.First, MaxBytes: int(min((next.End-next.First)*r.recordBytes, jobReadBytes)),
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Buf: buf[:0], Reserve: r.reserve,
 		})

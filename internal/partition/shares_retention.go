@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // ShareNeeds says how long a share group needs the unfinished records of a topic.
@@ -33,18 +32,11 @@ func (n ShareNeeds) under(r Retention) Retention {
 	return r
 }
 
-func (s *Shares) needs(group string) ShareNeeds {
-	if s.p.manager.cfg.ShareNeeds == nil {
-		return ShareNeeds{}
-	}
-	return s.p.manager.cfg.ShareNeeds(group, s.p.topic)
-}
-
 // Retained returns the log start offset that a topic's retention allows, lowered to preserve the
 // records that share groups keep. startUnder returns the log start offset for a retention alone.
 func (s *Shares) Retained(r Retention, startUnder func(Retention) int64) int64 {
 	start := startUnder(r)
-	if start <= s.p.LogStart() {
+	if start <= s.offsets.LogStart() {
 		return start
 	}
 	var groups []string
@@ -72,7 +64,7 @@ func (s *Shares) Risk(group string) share.Risk {
 	if err != nil {
 		return share.NoRisk
 	}
-	cfg := s.p.manager.topicConfig(s.p.topic)
+	cfg := s.config()
 	return needs.risk(cfg.Retention(), func(r Retention) bool { return at.Lag > 0 && s.startUnder(r) > at.Start })
 }
 
@@ -92,20 +84,4 @@ func (n ShareNeeds) risk(topic Retention, removes func(Retention) bool) share.Ri
 		return share.AgeRisk
 	}
 	return share.NoRisk
-}
-
-// startUnder returns the log start that a retention asks for, as far as that is known without
-// waiting for object storage.
-func (s *Shares) startUnder(r Retention) (start int64) {
-	now := s.p.manager.cfg.Clock.Now()
-	view, noBucket := s.p.tier.view()
-	_ = s.p.store.With(func(l *segment.Log) error {
-		if noBucket == nil && l.State().Start > s.p.LogStart() {
-			start, _ = view.Retained(r.InBucket(now, segment.Uploads{Log: l}.BytesFrom(view.List.End)))
-		} else {
-			start = l.RetentionStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age, Scheduled: math.MaxInt64})
-		}
-		return nil
-	})
-	return start
 }

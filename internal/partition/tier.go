@@ -14,7 +14,11 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/partition/reader"
+	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/state"
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -29,7 +33,7 @@ import (
 // local start offset is where this replica's files begin, and is the only one that catch-up and
 // repair use.
 type Tier struct {
-	p *Partition
+	tierEnv
 	// offloading is held while the local start moves.
 	offloading sync.Mutex
 	probing    atomic.Bool // a timer will run offload again
@@ -41,6 +45,27 @@ type Tier struct {
 	// (metadata.Origin), or those of an object list that its recovery has chosen (metadata.Import).
 	hasOrigin    bool
 	recoveryList string // see RecoveryList
+}
+
+// tierEnv is what a Tier needs of its partition and its node.
+type tierEnv struct {
+	raftGroup uint64
+	folder    objformat.Folder
+	bucket    *Bucket // nil on a node without object storage
+	clock     clock.Clock
+
+	machine *state.Machine
+	offsets *state.Offsets
+	role    *role.Role
+	store   *store.Store
+	reader  *reader.Reader
+	health  *integrity.Health
+
+	config   func() TopicConfig
+	writable func() error                           // see ManagerConfig.Writable
+	enqueue  func(task)                             // schedules background work
+	pinned   func(now time.Time, start int64) int64 // see catchup.Server.Pinned
+	copying  func() bool                            // whether this replica catches up
 }
 
 // Bucket connects a node's partitions to object storage. The functions must be quick.
@@ -60,12 +85,12 @@ type Bucket struct {
 // age counts from the restore. Otherwise the restore of an old backup would end with an empty topic.
 func (t *Tier) Retention(cfg *TopicConfig, now time.Time) Retention {
 	r := cfg.Retention()
-	b := t.p.manager.cfg.Bucket
+	b := t.bucket
 	if b == nil || b.RestoredAt == nil {
 		return r
 	}
 
-	restoredAt := b.RestoredAt(t.p.raftGroup, now.UnixMilli())
+	restoredAt := b.RestoredAt(t.raftGroup, now.UnixMilli())
 	if restoredAt == 0 || now.UnixMilli()-restoredAt >= r.Age.Milliseconds() {
 		return r
 	}
@@ -82,30 +107,30 @@ func (t *Tier) Retention(cfg *TopicConfig, now time.Time) Retention {
 func (p *parts) Tier() *Tier { return &p.tier }
 
 // List returns the applied object list, which the caller must not change.
-func (t *Tier) List() *objformat.List { return t.p.machine.List() }
+func (t *Tier) List() *objformat.List { return t.machine.List() }
 
 // Folder returns the location of the partition's objects in the bucket.
-func (t *Tier) Folder() objformat.Folder { return objformat.FolderOf(t.p.topicID, t.p.index) }
+func (t *Tier) Folder() objformat.Folder { return t.folder }
 
 // Config returns the topic's present configuration.
-func (t *Tier) Config() TopicConfig { return t.p.manager.topicConfig(t.p.topic) }
+func (t *Tier) Config() TopicConfig { return t.config() }
 
 // Term returns the term in which this replica leads, also during a restore, or 0.
-func (t *Tier) Term() uint64 { return cmp.Or(t.p.machine.Importing(), t.p.machine.Leading()) }
+func (t *Tier) Term() uint64 { return cmp.Or(t.machine.Importing(), t.machine.Leading()) }
 
 // Local runs f on the replica's log. f must not wait for anything but the disk.
 func (t *Tier) Local(f func(l *segment.Log) error) error {
-	if err := t.p.health.Refusal(); err != nil {
+	if err := t.health.Refusal(); err != nil {
 		return err
 	}
-	return t.p.health.Explain(t.p.store.With(f))
+	return t.health.Explain(t.store.With(f))
 }
 
 // LocalStart returns the first offset that this replica's files serve.
-func (t *Tier) LocalStart() int64 { return max(t.p.offsets.LogStart(), t.p.health.Start()) }
+func (t *Tier) LocalStart() int64 { return max(t.offsets.LogStart(), t.health.Start()) }
 
 // Saved returns the current object list, term and share group state, from which the partition can be restored.
-func (t *Tier) Saved() objformat.Saved { return t.p.machine.Saved() }
+func (t *Tier) Saved() objformat.Saved { return t.machine.Saved() }
 
 // ErrOvertaken says that a command was made for a state that has changed since.
 var ErrOvertaken = state.ErrOvertaken
@@ -130,22 +155,22 @@ func (t *Tier) Trim(ctx context.Context, start int64) error {
 }
 
 func (t *Tier) propose(ctx context.Context, arg uint64, kind state.CommandKind, body []byte) error {
-	r, done := t.p.role.Raft(), make(chan error, 1)
+	r, done := t.role.Raft(), make(chan error, 1)
 	if r == nil {
 		return multiraft.ErrStopped
 	}
 	r.Enqueue(&state.CommandProposal{Kind: kind, Arg: int64(arg), Body: body, Respond: func(err error) { done <- err }})
-	outcome, err := clock.Recv(t.p.manager.cfg.Clock, ctx, done)
+	outcome, err := clock.Recv(t.clock, ctx, done)
 	return cmp.Or(err, outcome)
 }
 
 // applyList carries out a state.CommandList.
 func (t *Tier) applyList(e *raftpb.Entry) error {
-	if err := t.p.machine.ApplyList(e); err != nil {
+	if err := t.machine.ApplyList(e); err != nil {
 		return err
 	}
 	if t.List().Serves() {
-		t.p.manager.enqueue(t.p, taskOffload)
+		t.enqueue(taskOffload)
 	}
 	return nil
 }
@@ -154,7 +179,7 @@ func (t *Tier) applyList(e *raftpb.Entry) error {
 // tiering config is checked as well as the state, because the files may be newer than the state.
 func (t *Tier) logStartOf(st *state.State, local int64) int64 {
 	if st.ServesFromBucket() || t.Config().Tiering.Offloads {
-		return max(st.Start, t.p.offsets.LogStart())
+		return max(st.Start, t.offsets.LogStart())
 	}
 	return min(local, st.End)
 }
@@ -163,17 +188,17 @@ func (t *Tier) logStartOf(st *state.State, local int64) int64 {
 // corruption requires. Their files are deleted after the next durable checkpoint. That checkpoint
 // includes the object list, because the manager's step runs both offload and the flush.
 func (t *Tier) offload() {
-	p, b := t.p, t.p.manager.cfg.Bucket
+	b := t.bucket
 	if t.List().Mode != objformat.Tiered || b == nil || !b.Usable() {
 		return
 	}
-	cfg, now := t.Config().Tiering, clock.Expiry(p.manager.cfg.Clock)
-	_ = p.store.With(func(l *segment.Log) error {
+	cfg, now := t.Config().Tiering, clock.Expiry(t.clock)
+	_ = t.store.With(func(l *segment.Log) error {
 		start := int64(0)
 		if cfg.Offloads && !cfg.Paused {
-			start = p.server.Pinned(now, cfg.Local.Start(l, now))
+			start = t.pinned(now, cfg.Local.Start(l, now))
 		}
-		for _, d := range p.health.Damage() {
+		for _, d := range t.health.Damage() {
 			if d.From < t.List().End {
 				start = max(start, d.To)
 			}
@@ -184,12 +209,12 @@ func (t *Tier) offload() {
 		t.offloading.Lock()
 		defer t.offloading.Unlock()
 		if list := t.List(); list.Mode == objformat.Tiered {
-			l.SetStart(t.present(list, l.State().Start, min(start, list.End, p.offsets.HighWatermark())))
+			l.SetStart(t.present(list, l.State().Start, min(start, list.End, t.offsets.HighWatermark())))
 		}
 		return nil
 	})
-	if p.health.Ineligible() {
-		p.manager.enqueue(p, taskRepair)
+	if t.health.Ineligible() {
+		t.enqueue(taskRepair)
 	}
 }
 
@@ -200,14 +225,13 @@ const probePause = 100 * time.Millisecond
 // block. The object list alone is no proof: objects may be deleted by hand, or lost with their
 // bucket.
 func (t *Tier) present(list *objformat.List, from, to int64) int64 {
-	m := t.p.manager
-	end, err := objformat.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
+	end, err := objformat.View{Cache: t.bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
 	if _, coming := errors.AsType[*objformat.Pending](err); !coming {
 		t.missed.CompareAndSwap(false, err != nil)
 	} else if !t.probing.Swap(true) {
-		m.cfg.Clock.AfterFunc(probePause, func() {
+		t.clock.AfterFunc(probePause, func() {
 			t.probing.Store(false)
-			m.enqueue(t.p, taskOffload)
+			t.enqueue(taskOffload)
 		})
 	}
 	return end
@@ -223,5 +247,5 @@ func (t *Tier) FinalStart(version int64) (start int64, ok bool) {
 	t.offloading.Lock()
 	defer t.offloading.Unlock()
 	l := t.List()
-	return t.LocalStart(), l.Mode == objformat.Closing && l.Version >= version && !t.p.stager.Busy()
+	return t.LocalStart(), l.Mode == objformat.Closing && l.Version >= version && !t.copying()
 }

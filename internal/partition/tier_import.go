@@ -34,7 +34,7 @@ type Import struct {
 }
 
 // Restoring reports whether the partition still lacks records of its origin.
-func (t *Tier) Restoring() bool { return t.p.machine.Restoring() }
+func (t *Tier) Restoring() bool { return t.machine.Restoring() }
 
 // RecoveryList returns the name of the object list that a recovery has chosen for this replica to import instead of the
 // topic's origin, or "". The list is in the partition's own folder of the bucket.
@@ -53,50 +53,23 @@ func (t *Tier) emptyState(cp wal.Checkpoint) []byte {
 // Import commits a step, if this replica leads in term.
 func (t *Tier) Import(ctx context.Context, term uint64, step Import) error {
 	head, err := json.Marshal(step)
-	if err = cmp.Or(err, t.p.manager.writable(t.p.internal)); err != nil {
+	if err = cmp.Or(err, t.writable()); err != nil {
 		return err
 	}
 	return t.propose(ctx, term, state.CommandImport, slices.Concat(head, []byte("\n"), step.Batches))
 }
 
-// applyImport carries out a state.CommandImport, and returns the bytes that it has appended.
-func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
-	p := t.p
-	var step Import
-	var groups share.State
+// decodeImport reads the entry of a state.CommandImport, and the share groups in it.
+func decodeImport(e *raftpb.Entry) (step Import, groups share.State, err error) {
 	head, batches, _ := bytes.Cut(state.CommandBody(e.Data), []byte("\n"))
-	err := json.Unmarshal(head, &step)
+	err = json.Unmarshal(head, &step)
 	if err == nil && len(step.Shares) > 0 {
 		groups, err = share.DecodeState(step.Shares)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", state.ErrCommand, err)
-	}
-	if !p.machine.AwaitsImport(step.From) {
-		p.machine.Apply(e, state.Batches{})
-		return 0, nil
-	}
-	if err := p.appender.Import(batches, step.SkipTo, step.Holes); err != nil {
-		return 0, err
+		return step, groups, fmt.Errorf("%w: %w", state.ErrCommand, err)
 	}
 
-	effect := state.ImportStep{SkipTo: step.SkipTo, Last: step.Last, Start: step.Start, Shares: groups}
-	start := p.machine.ApplyImport(e, p.appender.Batches(), effect)
-	if step.Last {
-		err = t.serve(start)
-	}
-	return len(batches), err
-}
-
-// serve starts serving clients after the last step of a restore, which has set the log start.
-func (t *Tier) serve(start int64) error {
-	p := t.p
-	if err := p.moveLogStart(start); err != nil {
-		return err
-	}
-	p.machine.EndImport(p.LeaderReady)
-	if b := p.manager.cfg.Bucket; b != nil {
-		b.Restored()
-	}
-	return nil
+	step.Batches = batches
+	return step, groups, nil
 }

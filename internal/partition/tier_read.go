@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/partition/reader"
@@ -15,7 +16,7 @@ import (
 var errNoBucket = errors.New("these records are in the bucket, and this node was started without --remote-url")
 
 func (t *Tier) view() (objformat.View, error) {
-	b := t.p.manager.cfg.Bucket
+	b := t.bucket
 	if b == nil {
 		return objformat.View{}, errNoBucket
 	}
@@ -26,13 +27,15 @@ func (t *Tier) view() (objformat.View, error) {
 // offset. Object storage then has the records.
 func (t *Tier) lacks(err error) bool {
 	oe, ok := errors.AsType[*segment.OffsetError](err)
-	belowFiles := ok && oe.Offset < oe.Start && oe.Offset >= t.p.LogStart()
+	belowFiles := ok && oe.Offset < oe.Start && oe.Offset >= t.offsets.LogStart()
 	return belowFiles && (t.List().Serves() || t.Config().Tiering.Offloads)
 }
 
 // fetch completes the answer to a fetch below the local start. No failure of the store becomes
-// ErrOffsetOutOfRange, because consumers would skip records.
-func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult, error) {
+// ErrOffsetOutOfRange, because consumers would skip records. refetch starts the fetch again at a later offset.
+func (t *Tier) fetch(
+	req FetchRequest, res FetchResult, end int64, refetch func(FetchRequest) (FetchResult, error),
+) (FetchResult, error) {
 	switch {
 	case req.Measure != nil:
 		res.More = true
@@ -55,7 +58,7 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 		return res, fmt.Errorf("%w: %w", ErrStorage, err)
 	case len(got.Bytes) == 0 && got.Next > req.Offset: // The list ends in a gap.
 		req.Offset, req.LastFetchedEpoch = got.Next, -1
-		return t.p.fetch(req)
+		return refetch(req)
 	case got.Next > end: // The list has grown since the fetch began.
 		return res, reader.ErrLogChanged
 	}
@@ -77,8 +80,8 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 // findTime is reader.Reader.FindTime for both tiers. It searches the local files first, because they
 // may be deleted meanwhile.
 func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
-	offset, ts, epoch, err = t.p.reader.FindTime(timestamp, committed)
-	start, local := t.p.offsets.LogStart(), t.LocalStart()
+	offset, ts, epoch, err = t.reader.FindTime(timestamp, committed)
+	start, local := t.offsets.LogStart(), t.LocalStart()
 	if err != nil || local <= start || !t.List().Serves() {
 		return offset, ts, epoch, err
 	}
@@ -109,8 +112,8 @@ func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (o
 // border answers ListOffsets for the special timestamps that name a border of the log or of its
 // tiers (KIP-405, KIP-1023). Both results are -1 if there is none.
 func (t *Tier) border(timestamp int64) (offset int64, epoch int32) {
-	p, list := t.p, t.List()
-	offset, epoch = p.offsets.LogStart(), -1
+	list := t.List()
+	offset, epoch = t.offsets.LogStart(), -1
 	switch enabled := t.Config().Tiering.Enabled; {
 	case timestamp == TimestampEarliest:
 	case timestamp == TimestampEarliestLocal:
@@ -122,13 +125,29 @@ func (t *Tier) border(timestamp int64) (offset int64, epoch int32) {
 	default:
 		return -1, -1
 	}
-	_ = p.store.With(func(l *segment.Log) error {
-		if hw := p.offsets.HighWatermark(); offset < hw {
-			epoch = p.reader.Epochs(l).At(offset)
-		} else if e := p.LeaderEpoch(); offset == hw && e > 0 {
+	_ = t.store.With(func(l *segment.Log) error {
+		if hw := t.offsets.HighWatermark(); offset < hw {
+			epoch = t.reader.Epochs(l).At(offset)
+		} else if e := t.role.LeaderEpoch(); offset == hw && e > 0 {
 			epoch = e // there is no record yet: the next one has this epoch
 		}
 		return nil
 	})
 	return offset, epoch
+}
+
+// startUnder returns the log start that a retention asks for, as far as that is known without
+// waiting for object storage.
+func (t *Tier) startUnder(r Retention) (start int64) {
+	now := t.clock.Now()
+	view, noBucket := t.view()
+	_ = t.store.With(func(l *segment.Log) error {
+		if noBucket == nil && l.State().Start > t.offsets.LogStart() {
+			start, _ = view.Retained(r.InBucket(now, segment.Uploads{Log: l}.BytesFrom(view.List.End)))
+		} else {
+			start = l.RetentionStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age, Scheduled: math.MaxInt64})
+		}
+		return nil
+	})
+	return start
 }

@@ -183,3 +183,24 @@ func (r *Role) Placed(index uint64) extent.Location {
 	}
 	return extent.Location{}
 }
+
+// Submit enqueues a proposal if this replica serves as the leader, and else ends it with an error.
+func (r *Role) Submit(p multiraft.Proposal) {
+	replica, err := r.Leader()
+	if err != nil {
+		p.Done(err)
+		return
+	}
+	replica.Enqueue(p)
+}
+
+// Barrier calls done with nil once a quorum has confirmed that this replica leads, and everything committed before the
+// call is applied here. It does not block.
+func (r *Role) Barrier(done func(error)) {
+	replica, err := r.Leader()
+	if err != nil {
+		done(err)
+		return
+	}
+	replica.ReadIndex(done)
+}
