@@ -17,12 +17,12 @@ type applier struct {
 // applyTask asks for one of four things: to apply entries, to install a staged snapshot, to close
 // the state machine, or to answer a probe.
 type applyTask struct {
-	replica   *Replica
+	machine   *machine
 	entries   []*raftpb.Entry
 	responses []*raftpb.Message // for the shard, once entries are applied or the snapshot is installed
 	install   *raftpb.Snapshot
 	close     func() // called once the state machine is closed
-	probe     func() // if it is set, the task is only to call it, and replica is nil
+	probe     func() // if it is set, the task is only to call it, and machine is nil
 }
 
 func newApplier(appliers int) *applier {
@@ -35,7 +35,11 @@ func newApplier(appliers int) *applier {
 func (a *applier) Step() (more bool) {
 	tasks, _ := a.inbox.take()
 	for i := range tasks {
-		a.do(&tasks[i])
+		if t := &tasks[i]; t.probe != nil {
+			t.probe()
+		} else {
+			t.machine.do(t)
+		}
 	}
 	a.inbox.give(tasks)
 	a.inbox.finish()
@@ -45,32 +49,41 @@ func (a *applier) Step() (more bool) {
 // Ready says whether a step would find something to do.
 func (a *applier) Ready() bool { return !a.inbox.empty() }
 
-func (a *applier) do(t *applyTask) {
-	r := t.replica
+// machine has the state of a replica that only its applier uses.
+//
+// Invariant: the state machine gets no entries and no snapshot once it is closed, or once the replica is fenced.
+type machine struct {
+	replica *Replica
+	sm      StateMachine
+	confs   interface{ Posted(index uint64) } // the driver's membership.History
+	closed  bool                              // sm is closed
+}
+
+// do carries out a task.
+func (m *machine) do(t *applyTask) {
+	r := m.replica
 	switch {
-	case t.probe != nil:
-		t.probe()
 	case t.close != nil:
-		r.smClosed = true
-		if err := r.sm.Close(); err != nil {
+		m.closed = true
+		if err := m.sm.Close(); err != nil {
 			r.logger.Error("closing a replica's state", "error", err)
 		}
 		t.close()
-	case r.smClosed:
+	case m.closed:
 		// The log finished writing a snapshot while the replica was being stopped. There is no
 		// state machine to install it in.
 	case r.fenced.Load():
 		// The entries stay in the log.
 	case t.install != nil:
-		a.install(t)
+		m.install(t)
 	default:
-		a.apply(t)
+		m.apply(t)
 	}
 }
 
 // apply gives the state machine a task's entries, answers their waiters, and tells the shard.
-func (a *applier) apply(t *applyTask) {
-	r := t.replica
+func (m *machine) apply(t *applyTask) {
+	r := m.replica
 
 	// The shard gets membership changes before the response to this task, and before any caller can
 	// ask for a checkpoint or a snapshot at their index.
@@ -78,14 +91,14 @@ func (a *applier) apply(t *applyTask) {
 	for i := range t.entries {
 		e := t.entries[i]
 		if e.GetType() != raftpb.EntryNormal {
-			r.confs.Posted(e.GetIndex())
+			m.confs.Posted(e.GetIndex())
 			r.shard.post(event{replica: r, kind: evConf, entry: e})
 		} else if len(e.Data) == 0 {
 			noopTerm = e.GetTerm()
 		}
 	}
 
-	err := safely(func() error { return r.sm.Apply(t.entries) })
+	err := safely(func() error { return m.sm.Apply(t.entries) })
 	last := t.entries[len(t.entries)-1].GetIndex()
 	if err != nil {
 		r.fence(fmt.Errorf("applying entries %d to %d: %w", t.entries[0].GetIndex(), last, err))
@@ -98,11 +111,11 @@ func (a *applier) apply(t *applyTask) {
 }
 
 // install gives the state machine a task's snapshot, answers the waiters that it overtakes, and tells the shard.
-func (a *applier) install(t *applyTask) {
-	r := t.replica
+func (m *machine) install(t *applyTask) {
+	r := m.replica
 	metadata := t.install.GetMetadata()
 
-	err := safely(func() error { return r.sm.Install(t.install) })
+	err := safely(func() error { return m.sm.Install(t.install) })
 	if err != nil {
 		r.fence(fmt.Errorf("installing the snapshot at index %d: %w", metadata.GetIndex(), err))
 		return

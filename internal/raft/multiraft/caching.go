@@ -11,34 +11,34 @@ import (
 // This file carries out the decisions of package caching.
 
 // countVote gives raft a vote or pre-vote, unless it is doubtful and does not count yet.
-func (r *Replica) countVote(m *raftpb.Message) {
+func (d *driver) countVote(m *raftpb.Message) {
 	if caching.IsRefused(m) {
-		r.step(m)
+		d.step(m)
 		return
 	}
 
-	before := r.rn.BasicStatus()
-	lastTerm, _ := r.log.Term(r.log.LastIndex())
-	election, certain := r.caching.Granted(m, before.GetTerm(), lastTerm)
+	before := d.rn.BasicStatus()
+	lastTerm, _ := d.log.Term(d.log.LastIndex())
+	election, certain := d.caching.Granted(m, before.GetTerm(), lastTerm)
 	if election == nil {
 		return
 	}
 	if certain != nil {
-		r.step(certain)
+		d.step(certain)
 	}
 
-	if r.rn.BasicStatus().Lead == raft.None {
-		doubtful, absent := r.caching.Doubtful(election, r.confs.Current(), r.tickCount)
+	if d.rn.BasicStatus().Lead == raft.None {
+		doubtful, absent := d.caching.Doubtful(election, d.confs.Current(), d.tickCount)
 		for _, vote := range doubtful {
-			r.step(vote)
+			d.step(vote)
 		}
 		if len(absent) > 0 {
-			r.logger.Warn(needsAllVotes, "waiting_for_nodes", absent)
+			d.logger.Warn(needsAllVotes, "waiting_for_nodes", absent)
 		}
 	}
 
-	if before.Lead == raft.None && r.rn.BasicStatus().Lead != raft.None {
-		r.caching.Won(election, r.confs.Current())
+	if before.Lead == raft.None && d.rn.BasicStatus().Lead != raft.None {
+		d.caching.Won(election, d.confs.Current())
 	}
 }
 

@@ -19,18 +19,18 @@ func (s *Service) LeaderChanges(why leadership.Reason) uint64 { return s.changes
 func (s *Service) BeginShutdown() { s.stopping.Store(true) }
 
 // transferOffered handles the message with which the leader transfers its leadership to this replica.
-func (r *Replica) transferOffered(m *raftpb.Message, from Peer) {
+func (d *driver) transferOffered(m *raftpb.Message, from Peer) {
 	why := succession.ReasonOf(m)
-	if r.svc.stopping.Load() && why != leadership.Shutdown {
+	if d.svc.stopping.Load() && why != leadership.Shutdown {
 		return
 	}
-	if !r.lead.Accepts(r.observe(), m.GetFrom()) {
-		r.reportEligibility(from)
+	if !d.lead.Accepts(d.observe(), m.GetFrom()) {
+		d.reportEligibility(from)
 		return
 	}
-	term := r.rn.BasicStatus().GetTerm()
-	r.step(m)
-	if r.rn.BasicStatus().GetTerm() > term { // Raft ignores an outdated offer.
-		r.succession.Campaigns(why)
+	term := d.rn.BasicStatus().GetTerm()
+	d.step(m)
+	if d.rn.BasicStatus().GetTerm() > term { // Raft ignores an outdated offer.
+		d.succession.Campaigns(why)
 	}
 }

@@ -27,24 +27,25 @@ func (r *Replica) CheckpointSynced(index, term uint64, state []byte, done func(e
 // done gets an error.
 func (r *Replica) CheckpointLocal(index, term uint64, state, local []byte, done func(error)) {
 	cp := journal.Checkpoint{Index: index, Term: term, State: state, Local: local, Done: done}
-	r.shard.post(event{replica: r, kind: evFunc, refuse: done, fn: func() {
-		deferred := r.journal.Defer(cp)
+	r.request(done, func(d *driver) {
+		deferred := d.journal.Defer(cp)
 		if !deferred {
-			r.writeCheckpoint(cp)
+			d.writeCheckpoint(cp)
 		}
-	}})
+	})
 }
 
 // writeCheckpoint gives a checkpoint to the log, with the configuration that was in force at its
 // index.
-func (r *Replica) writeCheckpoint(cp journal.Checkpoint) {
-	cs, ok := r.confs.At(cp.Index)
+func (d *driver) writeCheckpoint(cp journal.Checkpoint) {
+	cs, ok := d.confs.At(cp.Index)
 	if !ok {
-		cp.Fail(fmt.Errorf("multiraft: group %d: a checkpoint at %d comes after a later one", r.raftGroup, cp.Index))
+		group := d.replica.raftGroup
+		cp.Fail(fmt.Errorf("multiraft: group %d: a checkpoint at %d comes after a later one", group, cp.Index))
 		return
 	}
 
 	stored := wal.Checkpoint{Index: cp.Index, Term: cp.Term, ConfState: cs, State: cp.State, Local: cp.Local}
-	r.svc.cfg.Log.Checkpoint(r.logID, stored, cp.Done)
-	r.confs.Trim(cp.Index)
+	d.svc.cfg.Log.Checkpoint(d.replica.logID, stored, cp.Done)
+	d.confs.Trim(cp.Index)
 }

@@ -69,7 +69,7 @@ func (c *netCluster) load(replicas []*Replica) {
 
 	data := append([]byte("v:"), bytes.Repeat([]byte("x"), 128<<10)...)
 	for range 40 {
-		if err := leader.Propose(ctx, data[:2+rand.N(128<<10)>>rand.N(8)]); err != nil {
+		if err := proposeAndWait(ctx, leader, data[:2+rand.N(128<<10)>>rand.N(8)]); err != nil {
 			c.t.Errorf("group %d: %v", leader.raftGroup, err)
 			return
 		}

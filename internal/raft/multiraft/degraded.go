@@ -19,10 +19,10 @@ func (s *Service) SetNodeHealth(degraded, healthy, faster []int32) {
 // sleeping.
 func (sh *shard) nodeHealthChanged() {
 	sh.nodeHealth = *sh.svc.nodeHealth.Load()
-	for _, r := range sh.replicas {
-		v := r.view.Load()
+	for _, d := range sh.drivers {
+		v := d.view
 		if slices.Contains(sh.nodeHealth.Degraded, v.leaderNode) || v.isLeader && len(sh.nodeHealth.Faster) > 0 {
-			r.wake()
+			d.wake()
 		}
 	}
 }

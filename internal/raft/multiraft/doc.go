@@ -9,9 +9,14 @@
 //	                      ▲                                  ├─► wal      (durable → responses)
 //	                      └──── responses ◄──────────────────┴─► applier  (StateMachine.Apply → waiters)
 //
-// To follow a proposal, read propose.go, ready.go, output.go and applier.go in this order. shard.go and drive.go
-// deliver the events between them. replica.go states the invariants of the indexes. A replica's state is in the
-// packages below this one, which docs/internals/architecture.md shows in one picture.
+// A replica's state is divided by the goroutine that may use it:
+//   - Replica (replica.go) is the handle for any goroutine. It has the published state, and posts requests.
+//   - driver (driver.go) belongs to the shard. It has the RawNode, and states the invariants of the indexes. Most of
+//     its parts are in the packages below this one, which docs/internals/architecture.md shows in one picture.
+//   - machine (applier.go) belongs to the applier.
+//
+// To follow a proposal, read propose.go, ready.go, output.go and applier.go in this order. shard.go and input.go
+// deliver the events between them.
 //
 // These terms are used throughout:
 //   - A fenced replica takes no further part in its Raft group, because of corruption or a broken

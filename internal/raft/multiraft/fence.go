@@ -19,7 +19,7 @@ import (
 //   - Its log has lost entries that the replica has acknowledged (lineage.Checker).
 //   - Its log has committed entries that the other replicas have lost (lineage.Checker).
 //   - The log refuses its writes (logRefused).
-//   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
+//   - Its state machine returns an error, or raft or the state machine panics (guard, machine.do).
 
 // DamagedError says that a replica's log was found corrupt. The replica is fenced and must be
 // replaced.
@@ -48,15 +48,15 @@ func damaged(raftGroup uint64, d wal.Damage) *DamagedError {
 
 // guard runs f on the shard and fences the replica if f panics. The raft library panics if an
 // invariant is broken or its log can't be read.
-func (r *Replica) guard(f func()) {
+func (d *driver) guard(f func()) {
 	err := safely(func() error { f(); return nil })
 	if err == nil {
 		return
 	}
-	if d := r.log.Damage(); d != nil {
-		err = damaged(r.raftGroup, *d)
+	if damage := d.log.Damage(); damage != nil {
+		err = damaged(d.replica.raftGroup, *damage)
 	}
-	r.fence(err)
+	d.replica.fence(err)
 }
 
 // safely returns f's error, or a panic of f as an error.
@@ -72,7 +72,7 @@ func safely(f func() error) (err error) {
 // Fence fences the replica because its state machine has found, outside Apply, that it can't go on.
 // It does not block, and takes effect on the shard.
 func (r *Replica) Fence(err error) {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.fence(err) }})
+	r.post(func(*driver) { r.fence(err) })
 }
 
 // fence fences the replica, logs why, and answers all waiters.
@@ -82,7 +82,7 @@ func (r *Replica) fence(err error) {
 	}
 	r.logger.Error("replica fenced: it takes no further part in its group", "error", err, "applied", r.applied.Load())
 	r.waiters.Abandon()
-	r.shard.post(event{replica: r, kind: evFunc}) // wakes the shard, which refuses the queued requests
+	r.post(func(*driver) {}) // wakes the shard, which refuses the queued requests
 	if f := r.svc.cfg.OnFence; f != nil {
 		f(r, err)
 	}
@@ -104,25 +104,21 @@ func (r *Replica) logRefused(err error) {
 // The replica may still have the corrupt entries in memory. But it must not vote any more, because
 // after a restart it would lack them. If it leads, it first transfers the leadership, for which it
 // does not have to read the log. It is fenced after two election timeouts at the latest.
-func (s *Service) Quarantine(log uint64, d wal.Damage) (ok bool) {
+func (s *Service) Quarantine(log uint64, damage wal.Damage) (ok bool) {
 	r, ok := s.Log(log)
 	if ok {
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-			r.quarantine = damaged(r.raftGroup, d)
-			r.quarantineAt = r.tickCount + uint64(2*s.cfg.ElectionTicks)
-			r.ineligible = true
-			r.healthChanged()
-		}})
+		r.post(func(d *driver) {
+			d.corruption.quarantine(damaged(r.raftGroup, damage), d.tickCount+uint64(2*s.cfg.ElectionTicks))
+			d.healthChanged()
+		})
 	}
 	return ok
 }
 
-// quarantineTick fences a replica whose log is corrupt once it does not lead, or once its time is
-// up.
-func (r *Replica) quarantineTick() {
-	if q := r.quarantine; q != nil && (!r.view.Load().isLeader || r.tickCount >= r.quarantineAt) {
-		r.quarantine = nil
-		r.fence(fmt.Errorf("found while running: %w", q))
+// quarantineTick fences a replica whose quarantine ends.
+func (d *driver) quarantineTick() {
+	if damage := d.corruption.takeDue(d.view.isLeader, d.tickCount); damage != nil {
+		d.replica.fence(fmt.Errorf("found while running: %w", damage))
 	}
 }
 

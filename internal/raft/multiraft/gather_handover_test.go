@@ -20,7 +20,7 @@ func TestGatheredProposalsSurviveAHandoverBetweenTicks(t *testing.T) {
 			c.mustPropose(old, "before")
 			c.noLog[old] = true
 			if !gathering {
-				c.replica(old).queue.SetUrgency(proposals.Overdue)
+				c.replica(old).driver().queue.SetUrgency(proposals.Overdue)
 			}
 			var outcomes []*outcome
 			for i := range 200 {

@@ -40,8 +40,8 @@ func ledAgain(t *testing.T, writes int, lateProbe bool) {
 	c.expect("old 0", "old 1")
 	later := c.replica(3)
 	term, last := later.Term(), later.log.LastIndex()
-	if later.journal.MustSave(last) {
-		later.sync(later.journal.Save())
+	if later.driver().journal.MustSave(last) {
+		later.driver().sync(later.driver().journal.Save())
 	}
 	c.settle()
 	for _, id := range c.order {
@@ -69,7 +69,7 @@ func ledAgain(t *testing.T, writes int, lateProbe bool) {
 	}
 	c.cut, c.queue = nil, append(probe, c.queue...)
 	c.seen = func(_, _ int32, _ *transport.Envelope) {
-		for _, p := range c.replica(lead).followers.Progress(c.replica(lead).observeFollowers()) {
+		for _, p := range c.replica(lead).driver().followers.Progress(c.replica(lead).driver().observeFollowers()) {
 			if p.Node == 3 && p.Match > last-2 {
 				t.Fatalf("the later copy counts for entry %d", p.Match)
 			}

@@ -34,24 +34,24 @@ func (s *Service) Release() {
 
 func (sh *shard) hold(hold int64) {
 	sh.holds = true
-	for _, r := range sh.replicas {
-		sm, holdable := r.sm.(Holdable)
-		v := r.view.Load()
-		if !holdable || !v.ready || r.fenced.Load() {
+	for _, d := range sh.drivers {
+		sm, holdable := d.sm.(Holdable)
+		v := d.view
+		if !holdable || !v.ready || d.replica.fenced.Load() {
 			continue
 		}
 		// The waiters are read before the applied index. The applier raises that index before it removes an entry's
 		// waiter, so this order misses no entry.
-		unapplied := r.waiters.LastIndex(v.term)
-		sm.Held(hold, v.term, max(unapplied, r.applied.Load()))
+		unapplied := d.replica.waiters.LastIndex(v.term)
+		sm.Held(hold, v.term, max(unapplied, d.replica.applied.Load()))
 	}
 }
 
 func (sh *shard) release() {
 	sh.holds = false
-	for _, r := range sh.replicas {
-		if r.queue.HasData() {
-			sh.activate(r)
+	for _, d := range sh.drivers {
+		if d.queue.HasData() {
+			sh.activate(d)
 		}
 	}
 }

@@ -13,20 +13,18 @@ type nodeReports struct {
 	heard map[int32]time.Time
 }
 
-// heardEligibility records a follower's report.
-func (r *Replica) heardEligibility(from Peer, health leadership.Health) {
-	r.lead.HeardEligibility(from.Replica, health, r.tickCount)
+// record notes a follower's report, if it is about the follower's whole node.
+func (n *nodeReports) record(node int32, health leadership.Health, now time.Time) {
 	if health != leadership.NodeIneligible {
 		return
 	}
 
-	reports := &r.svc.nodeReports
-	reports.mu.Lock()
-	defer reports.mu.Unlock()
-	if reports.heard == nil {
-		reports.heard = map[int32]time.Time{}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.heard == nil {
+		n.heard = map[int32]time.Time{}
 	}
-	reports.heard[from.Node] = r.shard.now
+	n.heard[node] = now
 }
 
 // IneligiblePeers returns the nodes that have recently reported that they should lead nothing, in no particular order.

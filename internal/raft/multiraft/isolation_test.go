@@ -80,7 +80,7 @@ func TestABulkLoadOnOneApplierDoesNotHoldUpAQuietTopic(t *testing.T) {
 			bulk := c.leadOn(1, "bulk")
 			quiet := c.leadOn(1, "quiet")
 			other := c.leadOn(0, "other")
-			slow := bulk.applier
+			slow := bulk.driver().applier
 
 			var tasks []applyTask
 			var outstanding int
@@ -105,7 +105,7 @@ func TestABulkLoadOnOneApplierDoesNotHoldUpAQuietTopic(t *testing.T) {
 				credit += appliedPerMs
 				for ; len(tasks) > 0 && credit >= entryBytes(tasks[0].entries); tasks = tasks[1:] {
 					credit -= entryBytes(tasks[0].entries)
-					slow.do(&tasks[0])
+					tasks[0].machine.do(&tasks[0])
 				}
 				if len(tasks) == 0 {
 					credit = 0

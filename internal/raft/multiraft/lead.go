@@ -22,7 +22,7 @@ func (r *Replica) TransferLeadership(node int32) { r.TransferFor(leadership.Requ
 
 // TransferFor is TransferLeadership with the reason that the successor logs and counts.
 func (r *Replica) TransferFor(why leadership.Reason, node int32) {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node, why)) }})
+	r.post(func(d *driver) { d.act(d.lead.TransferAsked(d.observe(), node, why)) })
 }
 
 // TransferTo transfers the leadership to a replica during a reassignment, as TransferLeadership does to a node.
@@ -35,10 +35,10 @@ func (r *Replica) TransferTo(replica uint64) {
 // HandOver transfers the leadership because this node is stopping. The replica on node gets it if it is eligible and no
 // other is ahead of it. Otherwise, or if node is -1, the most advanced replica that can be reached does.
 func (r *Replica) HandOver(node int32) {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		r.succession.Name(r.roster.VoterOn(node, r.confs.Current().GetVoters()))
-		r.act(r.lead.TransferAsked(r.observe(), noNode, leadership.Shutdown))
-	}})
+	r.post(func(d *driver) {
+		d.succession.Name(d.roster.VoterOn(node, d.confs.Current().GetVoters()))
+		d.act(d.lead.TransferAsked(d.observe(), noNode, leadership.Shutdown))
+	})
 }
 
 // StepDown ends the leadership of a corrupt replica that can't be repaired while it leads. It is needed if the only
@@ -49,77 +49,77 @@ func (r *Replica) HandOver(node int32) {
 // A successor may need this replica's vote, and gets that vote only if it has the whole log. So the leader first pauses
 // proposals until the successor has caught up, for two election timeouts at most.
 func (r *Replica) StepDown() {
-	r.shard.post(event{replica: r, kind: evFunc, fn: r.resign})
+	r.post((*driver).resign)
 }
 
 // resign is StepDown on the shard.
-func (r *Replica) resign() {
-	st := r.rn.BasicStatus()
-	if st.RaftState != raft.StateLeader || r.succession.Resigning() {
+func (d *driver) resign() {
+	st := d.rn.BasicStatus()
+	if st.RaftState != raft.StateLeader || d.succession.Resigning() {
 		return
 	}
 
-	o := r.observeFollowers()
+	o := d.observeFollowers()
 	o.Commit = st.GetCommit() // it may be ahead of the last Ready
-	successor, ok := r.followers.Successor(o)
+	successor, ok := d.followers.Successor(o)
 	if !ok {
 		return
 	}
 
-	r.flush(proposals.Final)
-	deadline := r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)
-	r.succession.Resign(st.GetTerm(), successor, deadline)
-	r.advanceResignation()
+	d.flush(proposals.Final)
+	deadline := d.tickCount + uint64(2*d.svc.cfg.ElectionTicks)
+	d.succession.Resign(st.GetTerm(), successor, deadline)
+	d.advanceResignation()
 }
 
 // resignIfLogHangs makes an outpaced leader whose log hangs step down, once the others have committed an entry without
 // it. The leader can't apply that entry, and a leadership transfer never chooses voters on ineligible nodes (rule 11).
-func (r *Replica) resignIfLogHangs() {
-	if !r.svc.logHangs.Load() || !r.view.Load().isLeader || !r.observe().Outpaced() {
+func (d *driver) resignIfLogHangs() {
+	if !d.svc.logHangs.Load() || !d.view.isLeader || !d.observe().Outpaced() {
 		return
 	}
-	if own, ok := r.observeFollowers().Of(r.id); ok && own.Match < r.journal.Commit() {
-		r.resign()
+	if own, ok := d.observeFollowers().Of(d.id); ok && own.Match < d.journal.Commit() {
+		d.resign()
 		return
 	}
 	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the others can commit.
 	// At most one such entry is proposed: either it stays uncommitted, or it is committed without this replica, which
 	// then resigns above.
-	if last, settled := r.settled(); !settled && last == r.journal.Commit() {
-		r.step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(r.id), Entries: []*raftpb.Entry{{}}})
+	if last, settled := d.settled(); !settled && last == d.journal.Commit() {
+		d.step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(d.id), Entries: []*raftpb.Entry{{}}})
 	}
 }
 
 // advanceResignation makes the leader step down once succession.State says so.
-func (r *Replica) advanceResignation() {
-	if !r.succession.Resigning() {
+func (d *driver) advanceResignation() {
+	if !d.succession.Resigning() {
 		return
 	}
 
-	st := r.rn.BasicStatus()
-	successor, stepsDown := r.succession.Advance(r.observeFollowers(), succession.Leader{
+	st := d.rn.BasicStatus()
+	successor, stepsDown := d.succession.Advance(d.observeFollowers(), succession.Leader{
 		Leads: st.RaftState == raft.StateLeader, Term: st.GetTerm(), Transferring: st.LeadTransferee != raft.None,
-		Unfit: r.ineligible || r.svc.logHangs.Load(), LastIndex: r.log.LastIndex(),
+		Unfit: d.corruption.ineligible() || d.svc.logHangs.Load(), LastIndex: d.log.LastIndex(),
 	})
 	if !stepsDown {
 		return
 	}
 
-	r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
+	d.roster.SendToLive(d.shard.peers, transport.KindWake, leaderLeaves)
 	// Package raft has no call for this. An answer of a later term deposes a leader.
 	laterTerm := st.GetTerm() + 1
-	r.step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(successor), To: new(r.id), Term: &laterTerm})
+	d.step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(successor), To: new(d.id), Term: &laterTerm})
 }
 
 // SetIneligible sets whether this replica is ineligible to lead because of its state machine's
 // health. It takes effect on the shard.
 func (r *Replica) SetIneligible(ineligible bool) {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		if r.ineligible != ineligible {
-			r.ineligible = ineligible
-			r.healthChanged()
+	r.post(func(d *driver) {
+		changed := d.corruption.setIneligible(ineligible)
+		if changed {
+			d.healthChanged()
 		}
-	}})
+	})
 }
 
 // SetIneligible says whether no replica of this node should lead, because its disk is full. They
@@ -130,23 +130,23 @@ func (s *Service) SetIneligible(ineligible bool) {
 		return
 	}
 	for _, r := range s.Replicas() {
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-			if !r.ineligible { // a corrupt replica stays so, and its wait for a leader must not start over
-				r.healthChanged()
+		r.post(func(d *driver) {
+			if !d.corruption.ineligible() { // a corrupt replica stays so, and its wait for a leader must not start over
+				d.healthChanged()
 			}
-		}})
+		})
 	}
 }
 
-func (r *Replica) healthChanged() { r.act(r.lead.HealthChanged(r.observe())) }
+func (d *driver) healthChanged() { d.act(d.lead.HealthChanged(d.observe())) }
 
-func (r *Replica) health() leadership.Health {
+func (d *driver) health() leadership.Health {
 	switch {
-	case r.ineligible:
+	case d.corruption.ineligible():
 		return leadership.Damaged
-	case r.svc.ineligible.Load():
+	case d.svc.ineligible.Load():
 		return leadership.NodeIneligible
-	case r.svc.logHangs.Load():
+	case d.svc.logHangs.Load():
 		return leadership.LogHangs
 	}
 	return leadership.Eligible
@@ -154,9 +154,9 @@ func (r *Replica) health() leadership.Health {
 
 // reportEligibility tells another replica whether this one is eligible to lead (0), on an
 // ineligible node (1) or corrupt (2).
-func (r *Replica) reportEligibility(to Peer) {
+func (d *driver) reportEligibility(to Peer) {
 	ineligible := byte(0)
-	switch r.health() {
+	switch d.health() {
 	case leadership.NodeIneligible, leadership.LogHangs:
 		ineligible = 1
 	case leadership.Damaged:
@@ -178,43 +178,44 @@ func reportedHealth(body []byte) leadership.Health {
 
 // replaceLeader starts a failover if this replica's leader was on a node that has died, or whose
 // replica has stopped leading.
-func (r *Replica) replaceLeader(node int32) {
-	if r.view.Load().leaderNode != node {
+func (d *driver) replaceLeader(node int32) {
+	if d.view.leaderNode != node {
 		return
 	}
 
-	d := r.lead.LeaderGone(r.observe(), node)
-	if d.Do == leadership.Nothing {
+	decision := d.lead.LeaderGone(d.observe(), node)
+	if decision.Do == leadership.Nothing {
 		return
 	}
 
-	r.succession.LeaderGone()
-	r.act(d)
-	if !d.Do.Has(leadership.Campaign) {
-		if early := r.succession.TakePreVote(); early != nil {
-			r.step(early) // to raft it is a delayed message
+	d.succession.LeaderGone()
+	d.act(decision)
+	if !decision.Do.Has(leadership.Campaign) {
+		if early := d.succession.TakePreVote(); early != nil {
+			d.step(early) // to raft it is a delayed message
 		}
 	}
-	r.shard.activate(r)
+	d.shard.activate(d)
 }
 
 // leadershipTick asks package leadership what to do at this tick, and does it. Usually that is to tick raft.
-func (r *Replica) leadershipTick() {
-	o := r.observe()
-	last, settled := r.settled()
+func (d *driver) leadershipTick() {
+	o := d.observe()
+	last, settled := d.settled()
 	o.LastIndex = last
-	o.Busy = !settled || r.busy()
-	o.WriteTicks = r.svc.writeTicks()
-	o.NeverSleeps = r.followers.KeepsTimes()
-	d := r.lead.Tick(o)
-	if d.Do.Has(leadership.Campaign) {
-		r.logger.Warn("no leader for a long time: standing for election although others should lead",
-			"sound", !r.ineligible)
+	o.Busy = !settled || d.busy()
+	o.WriteTicks = d.svc.writeTicks()
+	o.NeverSleeps = d.followers.KeepsTimes()
+	decision := d.lead.Tick(o)
+	if decision.Do.Has(leadership.Campaign) {
+		d.logger.Warn("no leader for a long time: standing for election although others should lead",
+			"sound", !d.corruption.ineligible())
 	}
-	if r.act(d); r.sleep.Asleep() {
+	d.act(decision)
+	if d.sleep.Asleep() {
 		return
 	}
-	r.act(r.lead.AfterTick(r.observe()))
+	d.act(d.lead.AfterTick(d.observe()))
 }
 
 var roles = [...]leadership.Role{
@@ -224,22 +225,22 @@ var roles = [...]leadership.Role{
 
 // observe returns the replica's situation. All replicas of a shard use the same memory for it, so
 // it holds until the shard's next call.
-func (r *Replica) observe() *leadership.Observation {
-	o, v, cs, st := &r.shard.observed, r.view.Load(), r.confs.Current(), r.rn.BasicStatus()
+func (d *driver) observe() *leadership.Observation {
+	o, v, cs, st := &d.shard.observed, d.view, d.confs.Current(), d.rn.BasicStatus()
 	*o = leadership.Observation{
-		Now: r.tickCount, Health: r.health(),
+		Now: d.tickCount, Health: d.health(),
 		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
 		Role: roles[st.RaftState], Transferring: st.LeadTransferee != raft.None,
 		Voters: cs.GetVoters(), Joint: len(cs.GetVotersOutgoing()) > 0,
-		Members: r.Members(), Nodes: r.shard.peers, NodeHealth: r.shard.nodeHealth, Others: o.Others[:0],
+		Members: d.roster.Members(), Nodes: d.shard.peers, NodeHealth: d.shard.nodeHealth, Others: o.Others[:0],
 	}
 	if !v.isLeader {
 		return o
 	}
 
-	o.Successor = r.succession.Named()
-	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
-		if id != r.id {
+	o.Successor = d.succession.Named()
+	d.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
+		if id != d.id {
 			o.Others = append(o.Others, leadership.Progress{
 				Replica: id, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
 				Active: pr.RecentActive, Replicating: pr.State == tracker.StateReplicate,
@@ -250,58 +251,60 @@ func (r *Replica) observe() *leadership.Observation {
 }
 
 // act carries out a decision about the last observation.
-func (r *Replica) act(d leadership.Decision) {
-	o := &r.shard.observed
+func (d *driver) act(decision leadership.Decision) {
+	o := &d.shard.observed
 	peer := func(replica uint64) Peer {
 		node, _ := o.NodeOf(replica)
-		return r.roster.Peer(replica, node)
+		return d.roster.Peer(replica, node)
 	}
-	if d.Do.Has(leadership.WakeLeader) {
+	if decision.Do.Has(leadership.WakeLeader) {
 		peer(o.Leader).Send(transport.KindWake, nil)
 	}
-	if d.Do.Has(leadership.KeepFollowers) {
+	if decision.Do.Has(leadership.KeepFollowers) {
 		for _, id := range o.Voters {
-			if id != r.id && o.StateOf(id) == leadership.Alive {
-				r.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(r.id), Term: new(o.Term)})
+			if id != d.id && o.StateOf(id) == leadership.Alive {
+				d.step(&raftpb.Message{
+					Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(d.id), Term: new(o.Term),
+				})
 			}
 		}
 	}
-	if d.Do.Has(leadership.Tick) {
-		r.rn.Tick()
+	if decision.Do.Has(leadership.Tick) {
+		d.rn.Tick()
 	}
-	if d.Do.Has(leadership.ForgetLeader) {
-		if err := r.rn.ForgetLeader(); err != nil {
-			r.logger.Debug("the leader can't be forgotten", "error", err)
+	if decision.Do.Has(leadership.ForgetLeader) {
+		if err := d.rn.ForgetLeader(); err != nil {
+			d.logger.Debug("the leader can't be forgotten", "error", err)
 		}
 	}
-	if d.Do.Has(leadership.Campaign) {
-		if err := r.rn.Campaign(); err != nil {
-			r.logger.Debug("campaign refused", "error", err)
+	if decision.Do.Has(leadership.Campaign) {
+		if err := d.rn.Campaign(); err != nil {
+			d.logger.Debug("campaign refused", "error", err)
 		}
 	}
-	if d.Do.Has(leadership.Depose) {
-		r.succession.Campaigns(leadership.Degraded)
+	if decision.Do.Has(leadership.Depose) {
+		d.succession.Campaigns(leadership.Degraded)
 		// Package raft has no call for this. It is the message with which a leader transfers
 		// leadership.
-		r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(o.Leader), To: new(r.id), Term: new(o.Term)})
+		d.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(o.Leader), To: new(d.id), Term: new(o.Term)})
 	}
-	if d.Do.Has(leadership.Transfer) {
-		r.beginTransfer(d.To, d.Why)
+	if decision.Do.Has(leadership.Transfer) {
+		d.beginTransfer(decision.To, decision.Why)
 	}
-	if d.Do.Has(leadership.ReportIneligible) {
+	if decision.Do.Has(leadership.ReportIneligible) {
 		if to := peer(o.Leader); to.Node >= 0 {
-			r.reportEligibility(to)
+			d.reportEligibility(to)
 		}
 	}
-	if d.Do.Has(leadership.Sleep) {
+	if decision.Do.Has(leadership.Sleep) {
 		body := quiet.Offer(o.Term, o.LastIndex)
 		for _, p := range o.Others {
 			if o.StateOf(p.Replica) == leadership.Alive {
 				peer(p.Replica).Send(transport.KindSleep, body)
 			}
 		}
-		r.lookForLag(o.LastIndex)
-		r.fallAsleep()
+		d.lookForLag(o.LastIndex)
+		d.fallAsleep()
 	}
 }
 
@@ -310,30 +313,30 @@ func (r *Replica) act(d leadership.Decision) {
 //
 // Delayed proposals always go first. They are many and old, so forwarding them would take long, and later ones of their
 // producers could reach the next leader before them. They pass through the mailbox, and so the transfer must too.
-func (r *Replica) beginTransfer(to uint64, why leadership.Reason) {
-	sm, delays := r.sm.(Delaying)
+func (d *driver) beginTransfer(to uint64, why leadership.Reason) {
+	sm, delays := d.sm.(Delaying)
 	released := delays && sm.ReleaseDelayed()
 	if !released {
-		r.transferAfterProposals(to, why, !why.Planned())
+		d.transferAfterProposals(to, why, !why.Planned())
 		return
 	}
 
-	term := r.view.Load().term
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && st.GetTerm() == term {
-			r.transferAfterProposals(to, why, true)
+	term := d.view.term
+	d.replica.post(func(d *driver) {
+		if st := d.rn.BasicStatus(); st.RaftState == raft.StateLeader && st.GetTerm() == term {
+			d.transferAfterProposals(to, why, true)
 		}
-	}})
+	})
 }
 
 // transferAfterProposals proposes the gathered proposals, or all of them, and then has raft transfer the leadership.
-func (r *Replica) transferAfterProposals(to uint64, why leadership.Reason, all bool) {
+func (d *driver) transferAfterProposals(to uint64, why leadership.Reason, all bool) {
 	if all {
-		r.flush(proposals.Final)
+		d.flush(proposals.Final)
 	} else {
-		r.flush(proposals.Overdue)
+		d.flush(proposals.Overdue)
 	}
 
-	r.rn.TransferLeader(to)
-	r.succession.TransferBegan(why)
+	d.rn.TransferLeader(to)
+	d.succession.TransferBegan(why)
 }

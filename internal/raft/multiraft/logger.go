@@ -26,7 +26,7 @@ func (l *raftLogger) Error(v ...any)                   { l.print(slog.LevelError
 func (l *raftLogger) Errorf(format string, v ...any)   { l.printf(slog.LevelError, format, v) }
 
 // Fatal and Panic are how the library reports a broken invariant. Both panic here, and the shard
-// recovers and fences the replica (Replica.guard).
+// recovers and fences the replica (driver.guard).
 func (l *raftLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
 func (l *raftLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
 func (l *raftLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }

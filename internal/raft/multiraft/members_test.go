@@ -59,7 +59,7 @@ func TestAPowerCutAsTheJointConfigurationIsLeftDoesNotStopTheGroup(t *testing.T)
 		}
 	}
 	for _, id := range c.order {
-		st := c.replica(id).rn.Status()
+		st := c.replica(id).driver().rn.Status()
 		t.Errorf("no leader in 30 election timeouts: node %d is %v of term %d, commit %d, last %d, %s", id, st.RaftState, st.GetTerm(), st.GetCommit(),
 			c.nodes[id].log.Group(testGroup).LastIndex(), st.Config.String())
 	}
@@ -135,7 +135,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 		t.Helper()
 		r := c.replica(id)
 		for range 2 {
-			r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
+			r.post(func(d *driver) { d.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) })
 			if c.settle(); r.IsLeader() {
 				return
 			}
@@ -173,7 +173,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	c.noApply[1] = true
 	elect(1)
 	c.tick(2)
-	if r := c.replica(6); r.confs.Votes(r.id) || r.Status().Commit != end {
+	if r := c.replica(6); r.driver().confs.Votes(r.id) || r.Status().Commit != end {
 		t.Fatalf("node 6 has not left at entry %d: %+v", end, r.Status())
 	}
 
@@ -199,7 +199,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	c.stop(6)
 	c.mustPropose(c.leader(), "a")
 	c.expect("a")
-	if r := c.replica(2); r.Fenced() || r.confs.Has(replicaOf(6)) {
+	if r := c.replica(2); r.Fenced() || r.driver().confs.Has(replicaOf(6)) {
 		t.Errorf("node 2 is fenced: %v; its members: %v", r.Fenced(), r.MemberIDs())
 	}
 }
@@ -225,7 +225,7 @@ func TestTheLongestLogLearnsOfAChangeFromACandidate(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c, longest := newCluster(t, tc.nodes), int32(tc.nodes)
 			l := c.replica(1)
-			l.shard.post(event{replica: l, kind: evFunc, fn: func() { l.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
+			l.post(func(d *driver) { d.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) })
 			c.settle()
 			learner := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{one(raftpb.ConfChangeAddLearnerNode, longest)}}
 			steps := append([]*raftpb.ConfChangeV2{learner}, tc.steps...)
@@ -267,7 +267,7 @@ func TestACandidateWithADamagedLogCommitsNoReplacedEntry(t *testing.T) {
 	c := newCluster(t, 6)
 	elect := func(id int32) {
 		r := c.replica(id)
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
+		r.post(func(d *driver) { d.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) })
 		c.settle()
 	}
 	elect(1)

@@ -196,7 +196,7 @@ func (c *netCluster) propose(id int32, data string) {
 	// On a busy machine the leadership may move meanwhile. Then the proposal is certainly not in
 	// the log, and is made again.
 	for {
-		err := c.nodes[id].replica().Propose(ctx, []byte(data))
+		err := proposeAndWait(ctx, c.nodes[id].replica(), []byte(data))
 		if err == nil {
 			return
 		}

@@ -74,7 +74,7 @@ func TestNetworkPartitionMinorityNeverAcks(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	var minority error
-	wg.Go(func() { minority = c.nodes[old].replica().Propose(ctx, []byte("minority")) })
+	wg.Go(func() { minority = proposeAndWait(ctx, c.nodes[old].replica(), []byte("minority")) })
 	var next int32
 	poll.Until(t, patience, "the majority elects another leader", func() bool {
 		for id, n := range c.nodes {
@@ -126,7 +126,7 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 3*patience)
 			defer cancel()
-			done <- c.nodes[old].replica().Propose(ctx, []byte("during"))
+			done <- proposeAndWait(ctx, c.nodes[old].replica(), []byte("during"))
 		}()
 		select {
 		case <-stalled:

@@ -30,8 +30,9 @@ func init() {
 	}
 }
 
-// proposeData proposes an entry to raft without a copy of its data, which nobody may change afterwards.
-func (r *Replica) proposeData(kind raftpb.EntryType, data []byte) error {
+// sharedProposal returns the message that proposes an entry without a copy of its data, which nobody may change
+// afterwards.
+func sharedProposal(from uint64, kind raftpb.EntryType, data []byte) *raftpb.Message {
 	entry := &raftpb.Entry{Type: &kind, Index: sharesData, Data: data}
-	return r.rn.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(r.id), Entries: []*raftpb.Entry{entry}})
+	return &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(from), Entries: []*raftpb.Entry{entry}}
 }

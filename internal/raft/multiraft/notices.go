@@ -23,39 +23,39 @@ type noticeTimer struct {
 // noticeRounds is a shard's state for the notices of its replicas.
 type noticeRounds struct {
 	round   uint64
-	pending bool       // the service's timer will post evNotices
-	holding []*Replica // replicas with held notices
+	pending bool      // the service's timer will post evNotices
+	holding []*driver // replicas with held notices
 }
 
 // hurryNotices lets all followers learn of commits soon, for one election timeout. A new voter needs that, because it
 // can't take the leadership before it knows that its membership change is committed.
-func (r *Replica) hurryNotices() {
-	needsTimer := r.notices.Hurry(r.tickCount + uint64(r.svc.cfg.ElectionTicks))
+func (d *driver) hurryNotices() {
+	needsTimer := d.notices.Hurry(d.tickCount + uint64(d.svc.cfg.ElectionTicks))
 	if needsTimer {
-		r.shard.listNotices(r)
+		d.shard.listNotices(d)
 	}
 }
 
 // sendOrHold sends a message of a Ready, unless it is a notice that can wait.
-func (r *Replica) sendOrHold(m *raftpb.Message) {
+func (d *driver) sendOrHold(m *raftpb.Message) {
 	var held, needsTimer bool
-	if r.view.Load().ready {
-		held, needsTimer = r.notices.Hold(m, r.shard.notices.round)
+	if d.view.ready {
+		held, needsTimer = d.notices.Hold(m, d.shard.notices.round)
 	}
 
 	switch {
 	case !held:
-		r.send(m)
+		d.send(m)
 	case needsTimer:
-		r.shard.listNotices(r)
+		d.shard.listNotices(d)
 	}
 }
 
 // listNotices has the timer send a replica's held notices.
-func (sh *shard) listNotices(r *Replica) {
-	if !r.listed.holding {
-		r.listed.holding = true
-		sh.notices.holding = append(sh.notices.holding, r)
+func (sh *shard) listNotices(d *driver) {
+	if !d.listed.holding {
+		d.listed.holding = true
+		sh.notices.holding = append(sh.notices.holding, d)
 	}
 	sh.awaitNotices()
 }
@@ -98,13 +98,13 @@ func (sh *shard) sendNotices() {
 	n.round++
 
 	holding := n.holding[:0]
-	for _, r := range n.holding {
-		if r.notices.HeldSince(n.round - 1) {
-			holding = append(holding, r)
+	for _, d := range n.holding {
+		if d.notices.HeldSince(n.round - 1) {
+			holding = append(holding, d)
 			continue
 		}
-		r.listed.holding = false
-		r.guard(r.sendHeldNotices)
+		d.listed.holding = false
+		d.guard(d.sendHeldNotices)
 	}
 	clear(n.holding[len(holding):])
 	n.holding = holding
@@ -114,39 +114,39 @@ func (sh *shard) sendNotices() {
 	}
 }
 
-func (r *Replica) sendHeldNotices() {
-	if r.halted() || !r.view.Load().isLeader {
-		r.notices.Drop() // the next leader sends its own notices
+func (d *driver) sendHeldNotices() {
+	if d.halted() || !d.view.isLeader {
+		d.notices.Drop() // the next leader sends its own notices
 		return
 	}
-	for _, m := range r.notices.Take() {
-		r.send(m)
+	for _, m := range d.notices.Take() {
+		d.send(m)
 	}
 }
 
 // RequestCommit asks the leader for the commit index, because this follower has got its first consumer. It does not
 // block. The request is a MsgReadIndex that raft never sees. If it is lost, the next heartbeat brings the commit index.
 func (r *Replica) RequestCommit() {
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		st := r.rn.BasicStatus()
-		follows := st.Lead != raft.None && st.Lead != r.id
-		if follows && st.GetCommit() < r.log.LastIndex() {
-			r.send(r.roster.Message(raftpb.MsgReadIndex, st.Lead, st.GetTerm()))
+	r.post(func(d *driver) {
+		st := d.rn.BasicStatus()
+		follows := st.Lead != raft.None && st.Lead != d.id
+		if follows && st.GetCommit() < d.log.LastIndex() {
+			d.send(d.roster.Message(raftpb.MsgReadIndex, st.Lead, st.GetTerm()))
 		}
-	}})
+	})
 }
 
 // commitRequested responds to a follower's RequestCommit with the heartbeat that raft would send at the next tick.
-func (r *Replica) commitRequested(follower uint64) {
-	st := r.rn.BasicStatus()
+func (d *driver) commitRequested(follower uint64) {
+	st := d.rn.BasicStatus()
 	if st.RaftState != raft.StateLeader {
 		return
 	}
 
-	r.hurryNotices() // Acknowledgements that are under way still say that nobody reads the follower.
-	if f, known := r.observeFollowers().Of(follower); known {
-		heartbeat := r.roster.Message(raftpb.MsgHeartbeat, follower, st.GetTerm())
+	d.hurryNotices() // Acknowledgements that are under way still say that nobody reads the follower.
+	if f, known := d.observeFollowers().Of(follower); known {
+		heartbeat := d.roster.Message(raftpb.MsgHeartbeat, follower, st.GetTerm())
 		heartbeat.Commit = new(min(st.GetCommit(), f.Match))
-		r.send(heartbeat)
+		d.send(heartbeat)
 	}
 }

@@ -18,7 +18,7 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 			c := newCluster(t, 3)
 			l := c.leader()
 			for _, id := range c.order {
-				c.replica(id).notices = quiet.NewNotices(atOnce)
+				c.replica(id).driver().notices = quiet.NewNotices(atOnce)
 			}
 			empty, full := 0, 0
 			c.seen = func(_, _ int32, env *transport.Envelope) {

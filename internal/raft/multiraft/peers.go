@@ -142,27 +142,29 @@ func (s *Service) longestSilence() uint64 {
 func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 	was := sh.peers[node]
 	sh.peers[node] = state
-	for _, r := range sh.replicas {
-		if r.fenced.Load() || r.rn == nil {
+
+	onNode := func(m Member) bool { return m.Node == node }
+	for _, d := range sh.drivers {
+		if d.replica.fenced.Load() || d.rn == nil {
 			continue
 		}
-		r.guard(func() {
-			slept := r.sleep.Asleep() && slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Node == node })
+		d.guard(func() {
+			slept := d.sleep.Asleep() && slices.ContainsFunc(d.roster.Members(), onNode)
 			switch {
 			case state == leadership.Down:
 				if slept {
-					r.wake()
+					d.wake()
 				}
-				r.failSnapshots(r.followers.NodeDown(node))
-				r.replaceLeader(node)
+				d.failSnapshots(d.followers.NodeDown(node))
+				d.replaceLeader(node)
 			case slept && was == leadership.Alive: // it hangs
-				r.wake()
-				r.replaceLeader(node)
-			case was == leadership.Alive && r.lead.JustWoke():
+				d.wake()
+				d.replaceLeader(node)
+			case was == leadership.Alive && d.lead.JustWoke():
 				// A follower that has noticed the hang sooner may have woken this one, and needs its vote.
-				r.replaceLeader(node)
+				d.replaceLeader(node)
 			case slept && was == leadership.Down:
-				r.wake() // the replica there may lack something
+				d.wake() // the replica there may lack something
 			}
 		})
 	}

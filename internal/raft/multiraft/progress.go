@@ -17,43 +17,43 @@ type Progress = followers.Progress
 
 // observeFollowers returns raft's knowledge of the group's members, which is empty until the replica is open. All
 // replicas of a shard use the same memory for it, so it holds until raft is stepped, or until the shard's next call.
-func (r *Replica) observeFollowers() *followers.Observation {
-	o := &r.shard.observedFollowers
-	v := r.view.Load()
+func (d *driver) observeFollowers() *followers.Observation {
+	o := &d.shard.observedFollowers
+	v := d.view
 	*o = followers.Observation{
-		Now: r.tickCount, Term: v.term, Commit: r.journal.Commit(), Leads: v.isLeader,
-		LogHangs: r.svc.logHangs.Load(), Conf: r.confs.Current(), Replicas: o.Replicas[:0],
+		Now: d.tickCount, Term: v.term, Commit: d.journal.Commit(), Leads: v.isLeader,
+		LogHangs: d.svc.logHangs.Load(), Conf: d.confs.Current(), Replicas: o.Replicas[:0],
 	}
-	if r.rn == nil {
+	if d.rn == nil {
 		return o
 	}
 
-	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+	d.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		o.Replicas = append(o.Replicas, followers.Replica{
 			ID:         id,
 			Progress:   pr,
-			Ineligible: r.lead.Ineligible(id, r.tickCount),
-			Damaged:    r.lead.Damaged(id, r.tickCount) || id == r.id && r.ineligible,
+			Ineligible: d.lead.Ineligible(id, d.tickCount),
+			Damaged:    d.lead.Damaged(id, d.tickCount) || id == d.id && d.corruption.ineligible(),
 		})
 	})
 	return o
 }
 
 // followerAnswered handles a follower's answer to an append or a heartbeat.
-func (r *Replica) followerAnswered(m *raftpb.Message) {
-	r.lead.HeardFollower(m.GetFrom(), r.confs.Current().GetVoters())
-	needsTimer := r.notices.Answered(m, r.tickCount)
+func (d *driver) followerAnswered(m *raftpb.Message) {
+	d.lead.HeardFollower(m.GetFrom(), d.confs.Current().GetVoters())
+	needsTimer := d.notices.Answered(m, d.tickCount)
 	if needsTimer {
-		r.shard.listNotices(r)
+		d.shard.listNotices(d)
 	}
 
-	r.stepAnswer(m)
+	d.stepAnswer(m)
 
-	if !r.followers.KeepsTimes() {
+	if !d.followers.KeepsTimes() {
 		return
 	}
-	if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && m.GetTerm() == st.GetTerm() {
-		r.followers.Answered(r.observeFollowers(), m.GetFrom())
+	if st := d.rn.BasicStatus(); st.RaftState == raft.StateLeader && m.GetTerm() == st.GetTerm() {
+		d.followers.Answered(d.observeFollowers(), m.GetFrom())
 	}
 }
 
@@ -67,14 +67,14 @@ func (r *Replica) Progress(done func(term uint64, all []Progress, err error)) {
 		refuse(r.notLeader())
 		return
 	}
-	r.shard.post(event{replica: r, kind: evFunc, refuse: refuse, fn: func() {
-		v := r.view.Load()
+	r.request(refuse, func(d *driver) {
+		v := d.view
 		if !v.isLeader {
 			refuse(r.notLeader())
 			return
 		}
-		done(v.term, r.followers.Progress(r.observeFollowers()), nil)
-	}})
+		done(v.term, d.followers.Progress(d.observeFollowers()), nil)
+	})
 }
 
 // Configuration lists the members of a Raft group, as its leader has applied them.
@@ -99,66 +99,89 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 		refuse(r.notLeader())
 		return
 	}
-	r.shard.post(event{replica: r, kind: evFunc, refuse: refuse, fn: func() {
-		v := r.view.Load()
+	r.request(refuse, func(d *driver) {
+		v := d.view
 		if !v.ready {
 			refuse(r.notLeader())
 			return
 		}
-		cs := r.confs.Current()
+		cs := d.confs.Current()
 		done(Configuration{
-			Term: v.term, Commit: r.journal.Commit(), Self: r.id,
+			Term: v.term, Commit: d.journal.Commit(), Self: d.id,
 			Voters: slices.Clone(cs.GetVoters()), Outgoing: slices.Clone(cs.GetVotersOutgoing()), Learners: slices.Clone(cs.GetLearners()),
-			Progress: r.followers.Progress(r.observeFollowers()), Presumed: r.lead.Keeps(r.tickCount),
+			Progress: d.followers.Progress(d.observeFollowers()), Presumed: d.lead.Keeps(d.tickCount),
 		}, nil)
-	}})
+	})
 }
 
 // lagTick checks once every election timeout which voters lag, and whether this leader's own applier lags.
-func (r *Replica) lagTick() {
-	v := r.view.Load()
+func (d *driver) lagTick() {
+	v := d.view
 	if !v.isLeader {
 		return
 	}
 
 	// A follower whose disk is as slow as this one may be two writes and two turns behind.
-	grace := 2 * (r.svc.writeTicks() + r.svc.backlogTicks())
-	index, due := r.followers.LagTick(v.term, r.journal.Commit(), r.tickCount, grace)
+	grace := 2 * (d.svc.writeTicks() + d.svc.backlogTicks())
+	index, due := d.followers.LagTick(v.term, d.journal.Commit(), d.tickCount, grace)
 	if !due {
 		return
 	}
-	r.lookForLag(index)
+	d.lookForLag(index)
 
 	// A hung disk that blocks the applier may stop all proposals, and only a write to the idle log reveals that.
-	if r.applied.Load() < index && r.svc.cfg.Log.Stalled() == 0 {
-		r.sync(r.journal.Save())
+	if d.replica.applied.Load() < index && d.svc.cfg.Log.Stalled() == 0 {
+		d.sync(d.journal.Save())
 	}
 }
 
 // lookForLag reports the nodes of the voters that lack entries up to index, if they have changed since the last check.
-func (r *Replica) lookForLag(index uint64) {
-	nodes, changed := r.followers.CheckLag(r.observeFollowers(), index)
-	if f := r.svc.cfg.OnLag; changed && f != nil {
-		f(r, nodes)
+func (d *driver) lookForLag(index uint64) {
+	nodes, changed := d.followers.CheckLag(d.observeFollowers(), index)
+	if f := d.svc.cfg.OnLag; changed && f != nil {
+		f(d.replica, nodes)
 	}
 }
 
 // stepAnswer gives raft a follower's answer, unless it names entries that this replica lacks.
-func (r *Replica) stepAnswer(m *raftpb.Message) {
-	v := r.view.Load()
-	if r.lineage.IsAhead(m) {
+func (d *driver) stepAnswer(m *raftpb.Message) {
+	v := d.view
+	if d.lineage.IsAhead(m) {
 		if v.leadsIn(m.GetTerm()) {
-			r.send(lineage.Refutation(m))
+			d.send(lineage.Refutation(m))
 		}
 		return
 	}
 
-	r.step(m)
+	d.step(m)
 	if v.isLeader && caching.Deposes(m, v.term) {
 		// The follower may have lost cached entries, and its higher term has deposed this leader, which campaigns
 		// again at once. As in a leadership transfer, the others vote although they have just heard from a leader.
-		r.step(&raftpb.Message{
-			Type: raftpb.MsgTimeoutNow.Enum(), From: new(m.GetFrom()), To: new(r.id), Term: new(m.GetTerm()),
+		d.step(&raftpb.Message{
+			Type: raftpb.MsgTimeoutNow.Enum(), From: new(m.GetFrom()), To: new(d.id), Term: new(m.GetTerm()),
 		})
 	}
+}
+
+// prefetchEnded passes the result of a storage's prefetch to the shard.
+func (r *Replica) prefetchEnded(p prefetched) {
+	r.post(func(d *driver) {
+		d.resumeAfter(p)
+		d.store.loadNext()
+	})
+}
+
+// resumeAfter has raft send again to the followers that waited for a prefetch. If the read has failed, raft tries again
+// when the followers next answer a heartbeat.
+func (d *driver) resumeAfter(p prefetched) {
+	if damage := d.log.Damage(); damage != nil {
+		d.replica.fence(damaged(d.replica.raftGroup, *damage))
+		return
+	}
+	if !d.store.arrived(p) || !d.view.isLeader {
+		return
+	}
+
+	waited := func(f followers.Replica) bool { return f.Next <= p.lo }
+	d.store.offer(p, func() { d.resumeSending(waited) })
 }

@@ -91,7 +91,7 @@ func TestTimesAreKeptWhereAskedForOnly(t *testing.T) {
 		}
 	})
 	c.settle()
-	if c.replica(l).followers.KeepsTimes() {
+	if c.replica(l).driver().followers.KeepsTimes() {
 		t.Error("times are kept")
 	}
 }

@@ -243,12 +243,12 @@ func (m *mayhem) upheaval(ids []int32) {
 				m.campaign(id)
 			case 1: // without a pre-vote, as after a delayed message of a transfer
 				r := m.replica(id)
-				r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-					r.step(&raftpb.Message{
+				r.post(func(d *driver) {
+					d.step(&raftpb.Message{
 						Type: raftpb.MsgTimeoutNow.Enum(), From: new(replicaOf(m.pick(m.order))),
-						To: new(r.id), Term: new(r.journal.Term()),
+						To: new(r.id), Term: new(d.journal.Term()),
 					})
-				}})
+				})
 			}
 		}
 		for range 20 + m.rnd.IntN(150) {
@@ -270,7 +270,7 @@ func (m *mayhem) anotherVoterHasAll(id int32) bool {
 		commit = max(commit, m.replica(x).Status().Commit)
 	}
 	return slices.ContainsFunc(m.live(), func(x int32) bool {
-		return x != id && m.replica(x).AppliedIndex() >= commit && m.replica(x).confs.Votes(replicaOf(x))
+		return x != id && m.replica(x).AppliedIndex() >= commit && m.replica(x).driver().confs.Votes(replicaOf(x))
 	})
 }
 
@@ -303,7 +303,7 @@ func (m *mayhem) change(ids []int32) {
 	}
 	id := replicaOf(m.pick(m.order))
 	for _, x := range ids {
-		if m.replica(x).confs.Votes(id) {
+		if m.replica(x).driver().confs.Votes(id) {
 			return
 		}
 	}

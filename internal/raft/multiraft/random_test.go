@@ -341,7 +341,7 @@ func (m *mayhem) heal() {
 		if b := m.nodes[id].svc.backlog.Load(); b != 0 {
 			m.t.Errorf("node %d: %d bytes of backlog at rest", id, b)
 		}
-		if q, u := r.queue.Bytes(), r.waiters.Unapplied(); q != 0 || u != 0 {
+		if q, u := r.driver().queue.Bytes(), r.waiters.Unapplied(); q != 0 || u != 0 {
 			m.t.Errorf("node %d: %d bytes queued, %d unapplied at rest", id, q, u)
 		}
 	}
@@ -368,13 +368,13 @@ func (m *mayhem) describe() string {
 	var b strings.Builder
 	for _, id := range m.order {
 		r := m.replica(id)
-		st := r.rn.Status()
+		st := r.driver().rn.Status()
 		fmt.Fprintf(&b, "\nnode %d: %v term %d vote %d lead %d transferee %d commit %d applied %d told %d last %d first %d, "+
 			"%s, installing %v, copying %v, change queued %v, %v", id,
 			st.RaftState, st.GetTerm(), st.GetVote(), st.Lead, st.LeadTransferee,
-			st.GetCommit(), r.AppliedIndex(), r.journal.Applied(),
+			st.GetCommit(), r.AppliedIndex(), r.driver().journal.Applied(),
 			m.nodes[id].log.Group(testGroup).LastIndex(), m.nodes[id].log.Group(testGroup).FirstIndex(), st.Config.String(),
-			r.catchUp.Installing(), r.catchUp.Copying(), r.queue.HasChange(), st.Progress)
+			r.driver().catchUp.Installing(), r.driver().catchUp.Copying(), r.driver().queue.HasChange(), st.Progress)
 	}
 	return b.String()
 }

@@ -9,27 +9,26 @@ func (r *Replica) ReadIndex(done func(error)) {
 		return
 	}
 
-	enqueue := func() { r.reads.Add(done) }
-	r.shard.post(event{replica: r, kind: evFunc, fn: enqueue, refuse: done})
+	r.request(done, func(d *driver) { d.reads.Add(done) })
 }
 
 // issueReads starts a round for the queued reads, unless one is under way. It waits until the term's no-op is applied,
 // because before that the leader does not know which entries are committed.
-func (r *Replica) issueReads() {
-	if !r.reads.HasQueued() {
+func (d *driver) issueReads() {
+	if !d.reads.HasQueued() {
 		return
 	}
 
-	v := r.view.Load()
+	v := d.view
 	if !v.isLeader {
-		r.reads.Fail(r.notLeader())
+		d.reads.Fail(d.replica.notLeader())
 		return
 	}
 	if !v.ready {
 		return
 	}
 
-	if ctx, begun := r.reads.Begin(); begun {
-		r.rn.ReadIndex(ctx)
+	if ctx, begun := d.reads.Begin(); begun {
+		d.rn.ReadIndex(ctx)
 	}
 }

@@ -12,75 +12,75 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// This file carries out raft's Ready for a replica, on its shard.
+// This file has a driver's work on raft's Ready.
 
 // readysPerTurn is how many Readys of one replica the shard carries out before it turns to the next.
 const readysPerTurn = 4
 
 // process submits the queued proposals and carries out raft's Ready. It stops after a few rounds,
 // so that other replicas have their turn, and returns true if there is more to do.
-func (r *Replica) process() (more bool) {
+func (d *driver) process() (more bool) {
 	for range readysPerTurn {
-		r.propose()
-		r.proposeConf()
-		r.proposeConfirm()
-		r.issueReads()
+		d.propose()
+		d.proposeConf()
+		d.proposeConfirm()
+		d.issueReads()
 
-		if !r.canTakeReady() {
+		if !d.canTakeReady() {
 			break
 		}
-		r.ready(r.rn.Ready())
+		d.ready(d.rn.Ready())
 	}
-	r.journal.ReleaseBacklog()
+	d.journal.ReleaseBacklog()
 
-	raftHasWork := r.canTakeReady()
-	confChangeDue := r.queue.HasChange() && r.view.Load().ready
-	proposalDue := !r.flow.Waits() && r.canPropose()
+	raftHasWork := d.canTakeReady()
+	confChangeDue := d.queue.HasChange() && d.view.ready
+	proposalDue := !d.flow.Waits() && d.canPropose()
 	return raftHasWork || proposalDue || confChangeDue
 }
 
 // canTakeReady says whether raft has a Ready, and no snapshot is being installed.
-func (r *Replica) canTakeReady() bool { return !r.catchUp.Installing() && r.rn.HasReady() }
+func (d *driver) canTakeReady() bool { return !d.catchUp.Installing() && d.rn.HasReady() }
 
 // ready carries out one Ready of raft: it sends messages, and gives entries to the log and to the
 // applier.
-func (r *Replica) ready(rd raft.Ready) {
+func (d *driver) ready(rd raft.Ready) {
 	stateChanged := rd.SoftState != nil || rd.HardState.GetTerm() != noTerm
 	if stateChanged {
-		r.updateView()
+		d.updateView()
 	}
 
-	afterSync := r.sendToPeers(rd.Messages)
+	afterSync := d.sendToPeers(rd.Messages)
 
 	for i := range rd.Messages {
 		m := rd.Messages[i]
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			// The responses are sent after the write. They also carry this replica's reports to its peers.
-			if !r.confs.Votes(r.id) {
-				r.lineage.TellCommit(m.Responses, r.journal.Commit())
+			if !d.confs.Votes(d.id) {
+				d.lineage.TellCommit(m.Responses, d.journal.Commit())
 			}
-			r.caching.Tell(m.Responses, r.view.Load().leader != raft.None)
-			if sm, ok := r.sm.(ReaderAware); ok && sm.Unread() {
-				quiet.MarkUnread(m.Responses, r.id)
+			d.caching.Tell(m.Responses, d.view.leader != raft.None)
+			if sm, ok := d.sm.(ReaderAware); ok && sm.Unread() {
+				quiet.MarkUnread(m.Responses, d.id)
 			}
 			if len(afterSync) > 0 {
 				m.Responses = slices.Concat(afterSync, m.Responses)
 			}
-			r.appendLog(m)
+			d.appendLog(m)
 		case raft.LocalApplyThread:
-			r.applier.inbox.post(applyTask{replica: r, entries: m.Entries, responses: m.Responses})
+			d.applier.inbox.post(applyTask{machine: d.machine, entries: m.Entries, responses: m.Responses})
 		}
 	}
 
 	for _, read := range rd.ReadStates {
-		r.reads.Resolve(read.RequestCtx, read.Index, r.applied.Load())
+		d.reads.Resolve(read.RequestCtx, read.Index, d.replica.applied.Load())
 	}
 }
 
 // sendToPeers sends a Ready's messages for other replicas. It returns those that must wait until the Ready's write
 // is durable.
-func (r *Replica) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.Message) {
+func (d *driver) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.Message) {
 	for i := range messages {
 		m := messages[i]
 		switch {
@@ -100,8 +100,8 @@ func (r *Replica) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.M
 		default:
 			// Appends are sent before the local fsync. Only this replica's own acknowledgement of
 			// its entries waits for that.
-			r.lineage.OfferCommit(m, r.journal.Commit())
-			r.sendOrHold(m)
+			d.lineage.OfferCommit(m, d.journal.Commit())
+			d.sendOrHold(m)
 		}
 	}
 	return afterSync
@@ -109,11 +109,11 @@ func (r *Replica) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.M
 
 // updateView publishes term and leader. If this replica has lost the leadership, every request that
 // still needs it gets an error.
-func (r *Replica) updateView() {
-	st := r.rn.BasicStatus()
-	old := r.view.Load()
+func (d *driver) updateView() {
+	st := d.rn.BasicStatus()
+	old := d.view
 	v := &view{term: st.GetTerm(), leader: st.Lead, leaderNode: noNode, isLeader: st.RaftState == raft.StateLeader}
-	if node, ok := r.roster.NodeOf(st.Lead); ok {
+	if node, ok := d.roster.NodeOf(st.Lead); ok {
 		v.leaderNode = node
 	}
 	v.ready = old.ready && v.leadsIn(old.term)
@@ -121,67 +121,68 @@ func (r *Replica) updateView() {
 		return
 	}
 
-	r.lead.LeaderChanged(v.term, v.leader)
+	d.lead.LeaderChanged(v.term, v.leader)
 	if v.leader != raft.None {
-		r.leaderKnown(old, v)
+		d.leaderKnown(old, v)
 	}
 
 	followsKnownNode := !v.isLeader && v.leaderNode > noNode
-	if followsKnownNode && r.ineligible {
+	if followsKnownNode && d.corruption.ineligible() {
 		// The leader must know of corruption before it counts on this replica in a membership
 		// change.
-		r.reportEligibility(r.roster.Peer(v.leader, v.leaderNode))
+		d.reportEligibility(d.roster.Peer(v.leader, v.leaderNode))
 	}
 
-	r.publish(v)
+	d.publish(v)
 	if old.isLeader && !v.leadsIn(old.term) {
-		r.leadershipLost(old.term, v.term)
+		d.leadershipLost(old.term, v.term)
 	}
 }
 
 // leaderKnown records that the view has changed from old to v, which has a leader.
-func (r *Replica) leaderKnown(old, v *view) {
-	r.caching.LeaderKnown()
-	why, from := r.succession.LeaderKnown(v.leaderNode, v.term != old.term)
+func (d *driver) leaderKnown(old, v *view) {
+	d.caching.LeaderKnown()
+	why, from := d.succession.LeaderKnown(v.leaderNode, v.term != old.term)
 
 	elected := v.isLeader && !old.leadsIn(v.term)
 	if !elected {
 		return
 	}
-	r.svc.changes[why].Add(1)
+	d.svc.changes[why].Add(1)
 	if why != leadership.Startup {
-		r.logger.Info("leader changed", "reason", why.String(), "from_node", from, "term", v.term)
+		d.logger.Info("leader changed", "reason", why.String(), "from_node", from, "term", v.term)
 	}
 }
 
 // publish makes v the replica's view, and reports the change to Config.OnLeader.
-func (r *Replica) publish(v *view) {
-	r.view.Store(v)
-	if f := r.svc.cfg.OnLeader; f != nil {
-		f(r, r.Status())
+func (d *driver) publish(v *view) {
+	d.view = v
+	d.replica.view.Store(v)
+	if f := d.svc.cfg.OnLeader; f != nil {
+		f(d.replica, d.replica.Status())
 	}
 }
 
 // leadershipLost ends this replica's work as the leader of ledTerm. The new view must be published already, because
 // the errors name its leader.
-func (r *Replica) leadershipLost(ledTerm, currentTerm uint64) {
-	r.sm.LeaderLost(ledTerm)
-	r.shard.admission.Abandon(&r.flow)
+func (d *driver) leadershipLost(ledTerm, currentTerm uint64) {
+	d.sm.LeaderLost(ledTerm)
+	d.shard.admission.Abandon(&d.flow)
 
-	removed := currentTerm == ledTerm && !r.confs.Votes(r.id)
+	removed := currentTerm == ledTerm && !d.confs.Votes(d.id)
 	if removed {
-		r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
+		d.roster.SendToLive(d.shard.peers, transport.KindWake, leaderLeaves)
 	}
 
 	// Queued requests fail at once. Entries in the log keep their waiters, because the next leader may commit them.
-	r.queue.FailData(r.notLeader())
-	r.reads.Fail(r.notLeader())
-	r.queue.FailChanges(r.notLeader())
-	r.queue.FailConfirms(r.notLeader())
-	r.waiters.LeadershipLost(proposals.Loss{
-		Term: ledTerm, Now: r.tickCount, ElectionTicks: uint64(r.svc.cfg.ElectionTicks),
-		Isolated: currentTerm == ledTerm && !removed, Stalled: len(r.shard.nodeHealth.Faster) > 0,
+	d.queue.FailData(d.replica.notLeader())
+	d.reads.Fail(d.replica.notLeader())
+	d.queue.FailChanges(d.replica.notLeader())
+	d.queue.FailConfirms(d.replica.notLeader())
+	d.replica.waiters.LeadershipLost(proposals.Loss{
+		Term: ledTerm, Now: d.tickCount, ElectionTicks: uint64(d.svc.cfg.ElectionTicks),
+		Isolated: currentTerm == ledTerm && !removed, Stalled: len(d.shard.nodeHealth.Faster) > 0,
 	})
 
-	r.followers.LeadershipLost()
+	d.followers.LeadershipLost()
 }

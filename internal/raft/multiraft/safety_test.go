@@ -26,7 +26,7 @@ func (c *cluster) others(id int32) (out []int32) {
 // campaign makes a node campaign now.
 func (c *cluster) campaign(id int32) {
 	r := c.replica(id)
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() { _ = r.rn.Campaign() }})
+	r.post(func(d *driver) { _ = d.rn.Campaign() })
 }
 
 // Raft, section 5.2 and figure 2: a candidate has its term and vote on disk before it requests
@@ -116,11 +116,11 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	if got, want := c.replica(f).AppliedIndex(), c.replica(l).AppliedIndex(); got != want {
 		t.Fatalf("the follower is at %d, the leader at %d", got, want)
 	}
-	st, want := c.replica(f).rn.Status(), c.replica(l).rn.Status()
+	st, want := c.replica(f).driver().rn.Status(), c.replica(l).driver().rn.Status()
 	if st.Config.String() != want.Config.String() {
 		t.Fatalf("the follower's configuration is %s, the leader's %s", st.Config.String(), want.Config.String())
 	}
-	if cs := c.replica(f).confs.Current(); len(cs.GetLearners()) != 0 {
+	if cs := c.replica(f).driver().confs.Current(); len(cs.GetLearners()) != 0 {
 		t.Fatalf("its next checkpoint would say %+v", cs)
 	}
 }
@@ -169,11 +169,11 @@ func TestElectionBeforeRaftHearsOfApplyFencesNobody(t *testing.T) {
 		t.Fatalf("applied %d", r.AppliedIndex())
 	}
 	// The replica campaigns before its shard has handled what the applier has posted.
-	r.guard(func() {
-		if err := r.rn.ForgetLeader(); err != nil {
+	r.driver().guard(func() {
+		if err := r.driver().rn.ForgetLeader(); err != nil {
 			t.Error(err)
 		}
-		_ = r.rn.Campaign()
+		_ = r.driver().rn.Campaign()
 	})
 	if r.Fenced() {
 		t.Fatal("fenced by an election")
@@ -251,7 +251,7 @@ func TestWaiterAddedWhileFencingIsSettled(t *testing.T) {
 	if n != 1 || o.done {
 		t.Fatalf("%d waiters, outcome %+v", n, o)
 	}
-	r.shard.post(event{replica: r, kind: evFunc}) // as fence does
+	r.post(func(*driver) {}) // as fence does
 	c.settle()
 	if !o.done || !errors.Is(o.err, ErrUnknownOutcome) {
 		t.Fatalf("outcome %+v", o)
@@ -493,8 +493,9 @@ func TestTransferAskedForRightAfterCheckQuorumIsMade(t *testing.T) {
 	c.tick(3)
 	to := c.others(l)[1]
 	r := c.replica(l)
-	r.guard(func() {
-		if err := r.rn.Step(&raftpb.Message{Type: raftpb.MsgCheckQuorum.Enum(), From: new(uint64(raft.LocalAppendThread))}); err != nil {
+	r.driver().guard(func() {
+		check := &raftpb.Message{Type: raftpb.MsgCheckQuorum.Enum(), From: new(uint64(raft.LocalAppendThread))}
+		if err := r.driver().rn.Step(check); err != nil {
 			t.Error(err)
 		}
 	})

@@ -203,19 +203,18 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	if o.SM == nil || o.Replica == 0 {
 		return nil, fmt.Errorf("multiraft: group %d: a state machine and a replica id are required", o.Group)
 	}
-	r := newReplica(s, log, o)
+	d := newDriver(s, log, o)
+	r := d.replica
 	key := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		s.mu.Unlock()
 		return nil, ErrStopped
 	case s.byRaftGroup[o.Group] != nil:
-		s.mu.Unlock()
 		return nil, fmt.Errorf("multiraft: group %d is registered already", o.Group)
 	case s.byName[key] != nil:
-		s.mu.Unlock()
 		return nil, fmt.Errorf("multiraft: %s-%d is registered already, as group %d", o.Topic, o.Partition, s.byName[key].raftGroup)
 	}
 
@@ -225,11 +224,13 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	}
 	s.spread.add(r.class, worker)
 	r.shard = s.shards[worker]
-	r.applier = s.appliers[worker]
+	d.shard = r.shard
+	d.applier = s.appliers[worker]
 	s.byRaftGroup[o.Group] = r
 	s.byName[key] = r
-	s.mu.Unlock()
-	r.shard.post(event{replica: r, kind: evStart})
+
+	// This is posted under the lock, so that it precedes every other event for the replica.
+	r.shard.post(event{kind: evShard, fn: func() { d.shard.start(d) }})
 	return r, nil
 }
 
@@ -373,7 +374,7 @@ func entryBytes(entries []*raftpb.Entry) (n int64) {
 // HandleDropped says that messages to a replica were lost before they left this node.
 func (s *Service) HandleDropped(_ int32, raftGroup, to uint64, snapshot bool) {
 	if r, ok := s.Group(raftGroup); ok {
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.messageLost(to, snapshot) }})
+		r.post(func(d *driver) { d.messageLost(to, snapshot) })
 	}
 }
 

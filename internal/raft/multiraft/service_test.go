@@ -81,7 +81,7 @@ func TestReplicaStateTracking(t *testing.T) {
 			t.Errorf("node %d: commit %d applied %d after %d", id, st.Commit, st.Applied, before.Commit)
 		}
 		if r.Topic() != "t" || r.Partition() != testGroup || r.Term() != st.Term ||
-			r.journal.Commit() != st.Commit || r.LeaderID() != st.Leader {
+			r.journal.Commit() != st.Commit {
 			t.Errorf("node %d: accessors differ from status", id)
 		}
 	}
@@ -102,7 +102,7 @@ func TestProposeRequiresLeader(t *testing.T) {
 	if !o.done || !errors.Is(o.err, ErrNotLeader) || !errors.As(o.err, &nl) || nl.LeaderNode != l {
 		t.Fatalf("outcome %+v, want ErrNotLeader naming node %d", o, l)
 	}
-	if err := c.replica(f).Propose(t.Context(), []byte("no")); !errors.Is(err, ErrNotLeader) {
+	if err := proposeAndWait(t.Context(), c.replica(f), []byte("no")); !errors.Is(err, ErrNotLeader) {
 		t.Fatalf("Propose: %v", err)
 	}
 	c.expect()
@@ -135,7 +135,7 @@ func TestProposeHonoursContextWithUnknownOutcome(t *testing.T) {
 	c.cut = func(from, to int32, _ *transport.Envelope) bool { return true }
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- c.replica(l).Propose(ctx, []byte("a")) }()
+	go func() { done <- proposeAndWait(ctx, c.replica(l), []byte("a")) }()
 	for c.replica(l).shard.inbox.empty() {
 	}
 	c.settle()

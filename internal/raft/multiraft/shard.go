@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// shard drives the RawNodes of its replicas. Nothing else touches them. A step handles the events
+// shard runs the drivers of its replicas. Nothing else touches them. A step handles the events
 // in the inbox, ticks if a tick is due, and then processes the replicas that have work.
 type shard struct {
 	// Any goroutine may use these fields.
@@ -29,20 +29,21 @@ type shard struct {
 	pausedNanos atomic.Int64  // nanoseconds in total; see PausedTime
 
 	// The remaining fields belong to Step.
-	replicas []*Replica // in order of registration
-	awake    []*Replica // the replicas that get ticks, and some that tickAll has yet to remove
-	active   []*Replica // the replicas that have work for the next step, each once
-	free     []*Replica // an empty slice, whose array the next active reuses
+	byReplica map[*Replica]*driver // from a replica's start to its stop
+	drivers   []*driver            // the same, in order of registration
+	awake     []*driver            // those that get ticks, and some that tickAll has yet to remove
+	active    []*driver            // those that have work for the next step, each once
+	free      []*driver            // an empty slice, whose array the next active reuses
 
 	now time.Time // when the current step began
 
 	peers      map[int32]leadership.NodeState
 	nodeHealth leadership.NodeHealth
-	observed   leadership.Observation // the last one of any replica; see Replica.observe
+	observed   leadership.Observation // the last one of any replica; see driver.observe
 	notices    noticeRounds
-	admission  admission.Queue[*Replica]
+	admission  admission.Queue[*driver]
 
-	// observedFollowers is the last one of any replica; see Replica.observeFollowers.
+	// observedFollowers is the last one of any replica; see driver.observeFollowers.
 	observedFollowers followers.Observation
 	// catchUpBytes is what this shard has told Service.sendQueues to expect, by node.
 	catchUpBytes map[int32]int64
@@ -50,7 +51,7 @@ type shard struct {
 	holds bool
 }
 
-// listed says in which of its shard's lists a replica is. Only the shard's own methods use it.
+// listed says in which of its shard's lists a driver is. Only the shard's own methods use it.
 type listed struct {
 	active  bool
 	awake   bool
@@ -66,13 +67,12 @@ const (
 	evInstalled                       // the snapshot at index is installed; local has the responses
 	evConf                            // entry has a committed membership change
 	evPropose                         // proposal is to be proposed
-	evFunc                            // fn is to be called
+	evCall                            // call is to be called with the replica's driver
 	evNotices                         // it is time for sendNotices; replica is nil
 	evPeer                            // the state of node is peer now; replica is nil
 	evNodeHealth                      // Service.nodeHealth has changed; replica is nil
 	evProbe                           // see Service.Probe; replica is nil
 	evShard                           // fn is to be called; replica is nil
-	evStart                           // replica is registered
 	evStop                            // replica is to stop; fn is called once its state machine is closed
 )
 
@@ -89,12 +89,19 @@ type event struct {
 	local    []*raftpb.Message
 	entry    *raftpb.Entry
 	proposal Proposal
+	call     func(*driver)
 	fn       func()
-	refuse   func(error) // called instead of fn if the replica is stopped or fenced; may be nil
+	refuse   func(error) // called instead of call if the replica is stopped or fenced; may be nil
 }
 
 func newShard(s *Service, index int) *shard {
-	sh := &shard{svc: s, index: index, peers: map[int32]leadership.NodeState{}, catchUpBytes: map[int32]int64{}}
+	sh := &shard{
+		svc:          s,
+		index:        index,
+		byReplica:    map[*Replica]*driver{},
+		peers:        map[int32]leadership.NodeState{},
+		catchUpBytes: map[int32]int64{},
+	}
 	sh.inbox.init(s.cfg.Shards)
 	sh.admission.LimitWindow(s.cfg.MaxWindowBytes)
 	return sh
@@ -168,9 +175,9 @@ func (sh *shard) processActive() {
 	sh.active = sh.free[:0]
 	sh.free = nil
 
-	for _, r := range active {
-		r.listed.active = false
-		sh.process(r)
+	for _, d := range active {
+		d.listed.active = false
+		sh.process(d)
 	}
 
 	clear(active)
@@ -178,15 +185,15 @@ func (sh *shard) processActive() {
 }
 
 // process does the pending work of a replica.
-func (sh *shard) process(r *Replica) {
-	if r.halted() {
+func (sh *shard) process(d *driver) {
+	if d.halted() {
 		return
 	}
 
-	r.guard(func() {
-		more := r.process()
+	d.guard(func() {
+		more := d.process()
 		if more {
-			sh.activate(r)
+			sh.activate(d)
 		}
 	})
 }
@@ -196,10 +203,10 @@ func (sh *shard) Ready() bool { return len(sh.active) > 0 || !sh.inbox.empty() }
 
 // activate puts a replica on the list of those with work, which the current or the next step
 // processes.
-func (sh *shard) activate(r *Replica) {
-	if !r.listed.active {
-		r.listed.active = true
-		sh.active = append(sh.active, r)
+func (sh *shard) activate(d *driver) {
+	if !d.listed.active {
+		d.listed.active = true
+		sh.active = append(sh.active, d)
 	}
 }
 
@@ -215,8 +222,6 @@ func (sh *shard) handle(ev *event) {
 		sh.probe.stop(sh.svc.cfg.Clock.Now())
 	case evShard:
 		ev.fn()
-	case evStart:
-		sh.start(ev.replica)
 	case evStop:
 		sh.stop(ev.replica, ev.fn)
 	default:
@@ -224,44 +229,48 @@ func (sh *shard) handle(ev *event) {
 	}
 }
 
-// dispatch gives an event to its replica, or fails it if the replica is not running.
+// dispatch gives an event to its replica's driver, or fails it if the replica is not running.
 func (sh *shard) dispatch(ev *event) {
-	r := ev.replica
-	// The bytes count as backlog until the log has made them durable, or the replica drops them.
-	r.journal.Received(ev.backlog)
-
-	if !r.running() {
+	d := sh.byReplica[ev.replica]
+	if d == nil { // the replica has stopped
+		sh.svc.backlog.Add(-ev.backlog)
 		ev.refuseSleep()
-		r.failAll(r.stoppedError())
-		ev.fail(r.stoppedError())
+		ev.fail(ev.replica.stoppedError())
 		return
 	}
 
-	r.guard(func() {
-		r.handle(ev)
-		if r.sleep.Asleep() && (ev.kind == evMessage && quiet.Wakes(&ev.env) || r.busy()) {
-			r.wake()
+	// The bytes count as backlog until the log has made them durable, or the replica drops them.
+	d.journal.Received(ev.backlog)
+
+	if !d.running() {
+		ev.refuseSleep()
+		d.failAll(d.replica.stoppedError())
+		ev.fail(d.replica.stoppedError())
+		return
+	}
+
+	d.guard(func() {
+		d.handle(ev)
+		if d.sleep.Asleep() && (ev.kind == evMessage && quiet.Wakes(&ev.env) || d.busy()) {
+			d.wake()
 		}
 	})
-	sh.activate(r)
+	sh.activate(d)
 }
 
 // start adds a replica to the shard and opens it, unless its log is corrupt.
-func (sh *shard) start(r *Replica) {
-	if r.stopped {
+func (sh *shard) start(d *driver) {
+	sh.byReplica[d.replica] = d
+	sh.drivers = append(sh.drivers, d)
+	if damage := d.log.Damage(); damage != nil {
+		d.replica.fence(damaged(d.replica.raftGroup, *damage))
 		return
 	}
 
-	sh.replicas = append(sh.replicas, r)
-	if d := r.log.Damage(); d != nil {
-		r.fence(damaged(r.raftGroup, *d))
-		return
-	}
-
-	r.lineage = lineage.New(r.log, r.log.HardState().GetCommit())
-	r.guard(r.open)
-	sh.giveTicks(r)
-	sh.activate(r)
+	d.lineage = lineage.New(d.log, d.log.HardState().GetCommit())
+	d.guard(d.open)
+	sh.giveTicks(d)
+	sh.activate(d)
 }
 
 // stop removes a replica from the shard. The applier then closes its state machine, after the tasks that it has
@@ -270,31 +279,32 @@ func (sh *shard) stop(r *Replica, done func()) {
 	if done == nil {
 		done = func() {}
 	}
-	if r.stopped {
+	d := sh.byReplica[r]
+	if d == nil {
 		done()
 		return
 	}
 
-	r.stopped = true
-	if i := slices.Index(sh.replicas, r); i >= 0 {
-		sh.replicas = slices.Delete(sh.replicas, i, i+1)
-	}
-	r.failAll(r.stoppedError())
+	d.stopped = true
+	delete(sh.byReplica, r)
+	i := slices.Index(sh.drivers, d)
+	sh.drivers = slices.Delete(sh.drivers, i, i+1)
+	d.failAll(r.stoppedError())
 
-	task := applyTask{replica: r, close: done}
-	posted := r.applier.inbox.post(task)
+	task := applyTask{machine: d.machine, close: done}
+	posted := d.applier.inbox.post(task)
 	if !posted {
 		// Close does not wait for shards that have no goroutine. It has closed the applier's inbox
 		// before this step.
-		r.applier.do(&task)
+		d.machine.do(&task)
 	}
 }
 
 // giveTicks adds a replica to awake, unless it is there.
-func (sh *shard) giveTicks(r *Replica) {
-	if !r.listed.awake {
-		r.listed.awake = true
-		sh.awake = append(sh.awake, r)
+func (sh *shard) giveTicks(d *driver) {
+	if !d.listed.awake {
+		d.listed.awake = true
+		sh.awake = append(sh.awake, d)
 	}
 }
 
@@ -305,18 +315,18 @@ func (sh *shard) tickAll() {
 	sh.wakeSleepers()
 
 	awake := sh.awake[:0]
-	for _, r := range sh.awake {
-		if !r.running() || r.sleep.Asleep() {
-			r.listed.awake = false
+	for _, d := range sh.awake {
+		if !d.running() || d.sleep.Asleep() {
+			d.listed.awake = false
 			continue
 		}
 
-		awake = append(awake, r)
-		r.guard(func() {
-			r.tick()
-			hasWork := r.rn.HasReady() || r.queue.HasData() || r.reads.HasQueued()
+		awake = append(awake, d)
+		d.guard(func() {
+			d.tick()
+			hasWork := d.rn.HasReady() || d.queue.HasData() || d.reads.HasQueued()
 			if hasWork {
-				sh.activate(r)
+				sh.activate(d)
 			}
 		})
 	}
@@ -331,9 +341,9 @@ func (sh *shard) wakeSleepers() {
 	if ticks%wakeCheck != 0 {
 		return
 	}
-	for _, r := range sh.replicas {
-		if r.sleep.Expired(ticks) && !r.view.Load().isLeader {
-			r.wake()
+	for _, d := range sh.drivers {
+		if d.sleep.Expired(ticks) && !d.view.isLeader {
+			d.wake()
 		}
 	}
 }

@@ -30,52 +30,53 @@ import (
 const wakeCheck = 64
 
 // wake gives the replica ticks again.
-func (r *Replica) wake() {
-	slept := r.sleep.Wake()
+func (d *driver) wake() {
+	slept := d.sleep.Wake()
 	if !slept {
 		return
 	}
 
-	r.lead.Woke(r.tickCount)
-	r.svc.asleep.Add(-1)
-	r.shard.giveTicks(r)
+	d.lead.Woke(d.tickCount)
+	d.svc.asleep.Add(-1)
+	d.shard.giveTicks(d)
 }
 
-func (r *Replica) fallAsleep() {
-	wasAwake := r.sleep.Begin(r.shard.ticks.Load(), mix(r.raftGroup))
+func (d *driver) fallAsleep() {
+	wasAwake := d.sleep.Begin(d.shard.ticks.Load(), mix(d.replica.raftGroup))
 	if wasAwake {
-		r.svc.asleep.Add(1)
+		d.svc.asleep.Add(1)
 	}
 }
 
 // busy says whether the replica has anything under way for which it needs ticks.
-func (r *Replica) busy() bool {
-	hasRequests := r.queue.Busy() || r.reads.Busy() || r.journal.HasCheckpoints()
-	catchesUp := r.catchUp.Busy() || r.followers.AwaitsSnapshot()
-	unfit := r.quarantine != nil || r.health() != leadership.Eligible
-	return hasRequests || catchesUp || unfit || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
+func (d *driver) busy() bool {
+	hasRequests := d.queue.Busy() || d.reads.Busy() || d.journal.HasCheckpoints()
+	catchesUp := d.catchUp.Busy() || d.followers.AwaitsSnapshot()
+	unfit := d.corruption.quarantined() || d.health() != leadership.Eligible
+	return hasRequests || catchesUp || unfit || d.lead.NeedsTicks(d.tickCount) || d.rn.HasReady()
 }
 
 // settled returns the log's last index, and whether everything up to it is committed and applied
 // here.
-func (r *Replica) settled() (last uint64, ok bool) {
-	last, err := r.store.LastIndex()
-	return last, err == nil && r.journal.Commit() == last && r.applied.Load() == last && r.journal.Applied() == last
+func (d *driver) settled() (last uint64, ok bool) {
+	last, err := d.store.LastIndex()
+	committed := err == nil && d.journal.Commit() == last
+	return last, committed && d.replica.applied.Load() == last && d.journal.Applied() == last
 }
 
 // announceDeparture tells the other replicas that this one has stopped, if it leads or the Raft
 // group sleeps.
-func (r *Replica) announceDeparture() {
-	slept, leads := r.sleep.Asleep(), r.view.Load().isLeader
+func (d *driver) announceDeparture() {
+	slept, leads := d.sleep.Asleep(), d.view.isLeader
 	if !slept && !leads {
 		return
 	}
-	r.wake()
+	d.wake()
 	if leads {
-		r.roster.SendToLive(r.shard.peers, transport.KindWake, leaderLeaves)
+		d.roster.SendToLive(d.shard.peers, transport.KindWake, leaderLeaves)
 		return
 	}
-	for _, p := range r.Peers() {
+	for _, p := range d.roster.Peers() {
 		p.Send(transport.KindWake, nil)
 	}
 }
@@ -85,23 +86,23 @@ func (r *Replica) announceDeparture() {
 var leaderLeaves = []byte{1}
 
 // woken handles a KindWake, which has woken the replica if it slept (quiet.Wakes).
-func (r *Replica) woken(from Peer, body []byte) {
-	if len(body) > 0 && r.view.Load().leader == from.Replica {
-		r.replaceLeader(from.Node)
+func (d *driver) woken(from Peer, body []byte) {
+	if len(body) > 0 && d.view.leader == from.Replica {
+		d.replaceLeader(from.Node)
 	}
 }
 
 // sleepOffered handles the leader's KindSleep message.
-func (r *Replica) sleepOffered(from Peer, body []byte) {
-	v := r.view.Load()
-	last, settled := r.settled()
+func (d *driver) sleepOffered(from Peer, body []byte) {
+	v := d.view
+	last, settled := d.settled()
 	accepts := quiet.Accepts(body, quiet.Follower{
 		Term: v.term, LastIndex: last, Settled: settled,
-		Busy:       r.followers.KeepsTimes() || r.busy(),
-		FromLeader: v.leader == from.Replica && r.shard.peers[from.Node] == leadership.Alive,
+		Busy:       d.followers.KeepsTimes() || d.busy(),
+		FromLeader: v.leader == from.Replica && d.shard.peers[from.Node] == leadership.Alive,
 	})
 	if accepts {
-		r.fallAsleep()
+		d.fallAsleep()
 		return
 	}
 	from.Send(transport.KindWake, nil)

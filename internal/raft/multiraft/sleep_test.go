@@ -195,7 +195,7 @@ func TestLostWordThatTheGroupSleepsDeposesNobody(t *testing.T) {
 		return is
 	}
 	for range 300 {
-		if c.tick(1); c.replica(deaf).LeaderID() != replicaOf(l) {
+		if c.tick(1); c.replica(deaf).Status().Leader != replicaOf(l) {
 			t.Fatalf("the follower has lost its leader: %+v", c.replica(deaf).Status())
 		}
 	}

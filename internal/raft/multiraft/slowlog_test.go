@@ -29,9 +29,9 @@ func TestEquallySlowLogsChangeNoLeader(t *testing.T) {
 			for i := range 600 {
 				c.propose(l, fmt.Sprint(i))
 				c.slowTick(func(node int32) time.Duration { return latency + time.Duration(node)*latency/20 })
-				if r := c.replica(l); !r.IsLeader() || r.Term() != term || r.followers.LaggingVoters() > 0 {
+				if r := c.replica(l); !r.IsLeader() || r.Term() != term || r.driver().followers.LaggingVoters() > 0 {
 					t.Fatalf("tick %d: term %d became %+v, with %d lagging voters",
-						i, term, r.Status(), r.followers.LaggingVoters())
+						i, term, r.Status(), r.driver().followers.LaggingVoters())
 				}
 			}
 			c.mustPropose(l, "last")

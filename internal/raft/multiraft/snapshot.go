@@ -22,33 +22,33 @@ import (
 // node is down (followers.Tracker, rule 13).
 
 // snapshotOffered handles a MsgSnap on the follower.
-func (r *Replica) snapshotOffered(m *raftpb.Message, from Peer) {
+func (d *driver) snapshotOffered(m *raftpb.Message, from Peer) {
 	if m.Snapshot == nil {
 		return
 	}
 	index := m.Snapshot.GetMetadata().GetIndex()
-	if m.GetTerm() < r.journal.Term() || index <= r.journal.Commit() {
-		r.step(m) // raft ignores it, and tells the leader how far this follower is
+	if m.GetTerm() < d.journal.Term() || index <= d.journal.Commit() {
+		d.step(m) // raft ignores it, and tells the leader how far this follower is
 		return
 	}
 
-	attempt := r.catchUp.Begin(m, from)
+	attempt := d.catchUp.Begin(m, from)
 	if attempt == nil {
 		return
 	}
-	r.sm.Stage(m.Snapshot, from, func(err error) {
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.staged(attempt, err) }})
+	d.sm.Stage(m.Snapshot, from, func(err error) {
+		d.replica.post(func(d *driver) { d.staged(attempt, err) })
 	})
 }
 
 // staged ends the staging of a snapshot on the follower.
-func (r *Replica) staged(attempt *followers.Attempt, err error) {
-	current := r.catchUp.End(attempt)
+func (d *driver) staged(attempt *followers.Attempt, err error) {
+	current := d.catchUp.End(attempt)
 	if !current {
 		return
 	}
 	if err != nil {
-		r.logger.Warn("catching up from the leader failed; it will send another snapshot", "error", err)
+		d.logger.Warn("catching up from the leader failed; it will send another snapshot", "error", err)
 		attempt.Report(followers.FetchFailed)
 		return
 	}
@@ -56,38 +56,38 @@ func (r *Replica) staged(attempt *followers.Attempt, err error) {
 	// Raft would copy the data twice, and does not read it. So the data bypasses it, unless an installation
 	// delays the Ready.
 	data := attempt.Offer.Snapshot.Data
-	if !r.catchUp.Installing() {
+	if !d.catchUp.Installing() {
 		attempt.Offer.Snapshot.Data = nil
 	}
-	r.step(attempt.Offer)
+	d.step(attempt.Offer)
 
-	if r.canTakeReady() {
+	if d.canTakeReady() {
 		// Raft already uses the snapshot's configuration. So the snapshot is given to the log
 		// before any other event is handled.
-		rd := r.rn.Ready()
+		rd := d.rn.Ready()
 		if rd.Snapshot != nil { // The Ready's MsgStorageAppend has the same pointer.
 			rd.Snapshot.Data = data
 		}
-		r.ready(rd)
+		d.ready(rd)
 	}
 	attempt.Report(followers.Fetched)
 }
 
 // snapshotInstalled resumes the replica once log and state machine have the snapshot at index.
-func (r *Replica) snapshotInstalled(index uint64, responses []*raftpb.Message) {
-	r.catchUp.SetInstalling(false)
-	r.confs.Reset(index, confOf(r.store.log.Checkpoint()))
+func (d *driver) snapshotInstalled(index uint64, responses []*raftpb.Message) {
+	d.catchUp.SetInstalling(false)
+	d.confs.Reset(index, confOf(d.log.Checkpoint()))
 
-	own := r.roster.SendOthers(responses) // the leader gets one of the responses
-	r.stepAll(own)
+	own := d.roster.SendOthers(responses) // the leader gets one of the responses
+	d.stepAll(own)
 
-	r.setRaftApplied(index)
-	r.reads.Applied(r.applied.Load())
+	d.setRaftApplied(index)
+	d.reads.Applied(d.replica.applied.Load())
 }
 
 // failSnapshots reports to raft that the snapshots for some followers have failed.
-func (r *Replica) failSnapshots(ids []uint64) {
+func (d *driver) failSnapshots(ids []uint64) {
 	for _, id := range ids {
-		r.rn.ReportSnapshot(id, raft.SnapshotFailure)
+		d.rn.ReportSnapshot(id, raft.SnapshotFailure)
 	}
 }

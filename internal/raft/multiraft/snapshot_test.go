@@ -127,8 +127,9 @@ func TestASnapshotWhoseReplicaIsGoneIsNotInstalled(t *testing.T) {
 	c.restart(f)
 	c.tick(2)
 	r, sm := c.replica(f), c.sm(f)
-	if !c.noLog[f] || !r.catchUp.Installing() {
-		t.Fatalf("no snapshot is on its way into the log: held %v, installing %v", c.noLog[f], r.catchUp.Installing())
+	installing := r.driver().catchUp.Installing()
+	if !c.noLog[f] || !installing {
+		t.Fatalf("no snapshot is on its way into the log: held %v, installing %v", c.noLog[f], installing)
 	}
 	if err := c.nodes[f].svc.Unregister("t", testGroup, nil); err != nil {
 		t.Fatal(err)
@@ -211,7 +212,7 @@ func TestFailedStagingIsReportedAndTriedAgain(t *testing.T) {
 	c.sm(f).mu.Lock()
 	c.sm(f).holdStage, c.sm(f).stageDone = false, nil
 	c.sm(f).mu.Unlock()
-	if len(c.nodes[l].sm) == 0 || !c.replica(l).followers.AwaitsSnapshot() {
+	if len(c.nodes[l].sm) == 0 || !c.replica(l).driver().followers.AwaitsSnapshot() {
 		t.Fatal("the leader gave the attempt up")
 	}
 	done(errPlanted)

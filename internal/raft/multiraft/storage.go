@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/followers"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/journal"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/membership"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -22,13 +25,35 @@ import (
 //
 //  1. Entries starts a prefetch, and answers ErrCompacted.
 //  2. Raft asks for a snapshot instead. Snapshot answers that none is available at the moment.
-//  3. When the prefetch is done, raft is made to send to the follower again (fetched).
+//  3. When the prefetch is done, raft is made to send to the follower again (driver.resumeAfter).
 type storage struct {
-	replica  *Replica
-	log      *wal.Group
+	storageEnv
+
 	missed   bool            // the last call of Entries has to wait for a prefetch or a send queue
 	wanted   []uint64        // the indexes to prefetch from, in turn; the first prefetch is under way
-	uncached []*raftpb.Entry // entries that a prefetch has read and the log's cache has no space for; only set during fetched
+	uncached []*raftpb.Entry // prefetched.uncached, while offer runs
+}
+
+// storageEnv is what a storage needs of its replica. The storage only reads the parts.
+type storageEnv struct {
+	log           *wal.Group
+	journal       *journal.Writer
+	confs         *membership.History
+	followers     *followers.Tracker
+	sm            StateMachine
+	logger        *slog.Logger
+	prefetchBytes uint64
+
+	observe     func() *followers.Observation
+	noteCatchUp func(node int32, bytes int64) // counts entries that raft has read for a follower on node
+	// loaded is called off the shard when a prefetch ends. It must have the shard call loadNext.
+	loaded func(prefetched)
+}
+
+// prefetched is the result of a prefetch.
+type prefetched struct {
+	lo       uint64          // the index at which it began
+	uncached []*raftpb.Entry // the entries from lo on, if the log's cache has no space for them
 }
 
 // InitialState implements raft.Storage. The checkpoint is committed, even if the stored commit index is lower.
@@ -48,11 +73,11 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if lo < s.log.FirstIndex() {
 		return nil, raft.ErrCompacted
 	}
-	if lo > s.replica.journal.Applied() {
+	if lo > s.journal.Applied() {
 		return s.read(lo, hi, maxSize)
 	}
 
-	nodes, congested := s.replica.followers.CatchUpTargets(s.replica.observeFollowers(), lo)
+	nodes, congested := s.followers.CatchUpTargets(s.observe(), lo)
 	if congested {
 		s.missed = true
 		return nil, raft.ErrCompacted
@@ -60,7 +85,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 
 	ents, err := s.read(lo, hi, maxSize)
 	for _, node := range nodes {
-		s.replica.shard.noteCatchUp(node, entryBytes(ents))
+		s.noteCatchUp(node, entryBytes(ents))
 	}
 	return ents, err
 }
@@ -94,7 +119,7 @@ func (s *storage) read(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 
 // needsPrefetch says whether an entry is only on disk, and raft can do without it for now.
 func (s *storage) needsPrefetch(index uint64) bool {
-	return index <= s.replica.journal.Applied() && !s.log.Cached(index)
+	return index <= s.journal.Applied() && !s.log.Cached(index)
 }
 
 // fromUncached returns entries of [lo, hi) from uncached, at most maxSize bytes but at least one
@@ -138,22 +163,18 @@ func (s *storage) prefetch(lo uint64) {
 
 // load starts the prefetch from lo, which is the first index in wanted.
 func (s *storage) load(lo uint64) {
-	maxBytes := uint64(s.replica.svc.cfg.PrefetchBytes)
-	last := s.replica.journal.Applied() // applied entries are never replaced by others
+	last := s.journal.Applied() // applied entries are never replaced by others
 
-	s.log.Prefetch(s.prefetchClass(), lo, maxBytes, func() {
+	s.log.Prefetch(s.prefetchClass(), lo, s.prefetchBytes, func() {
 		var uncached []*raftpb.Entry
 		if !s.log.Cached(lo) {
 			// The cache is full of unapplied entries, which can't leave it. Perhaps they can't be
 			// committed before this follower has caught up. So the entries that it needs are read
 			// once more, still off the shard, and kept outside of the cache.
-			uncached, _ = s.log.Entries(lo, last+1, maxBytes)
+			uncached, _ = s.log.Entries(lo, last+1, s.prefetchBytes)
 		}
 
-		s.replica.shard.post(event{replica: s.replica, kind: evFunc, fn: func() {
-			s.fetched(lo, uncached)
-			s.loadNext()
-		}})
+		s.loaded(prefetched{lo: lo, uncached: uncached})
 	})
 }
 
@@ -167,30 +188,21 @@ func (s *storage) loadNext() {
 
 // prefetchClass gives a prefetch a commit's priority if the voters that keep up are no majority.
 func (s *storage) prefetchClass() iosched.Class {
-	voters := len(s.replica.confs.Current().GetVoters())
-	keepingUp := voters - s.replica.followers.LaggingVoters()
+	voters := len(s.confs.Current().GetVoters())
+	keepingUp := voters - s.followers.LaggingVoters()
 	if keepingUp <= voters/2 {
 		return iosched.Commit
 	}
 	return iosched.CatchUp
 }
 
-// fetched has raft send again to the followers that waited for the prefetch at lo. It runs on the
-// shard.
-func (s *storage) fetched(lo uint64, uncached []*raftpb.Entry) {
-	if d := s.log.Damage(); d != nil {
-		s.replica.fence(damaged(s.replica.raftGroup, *d))
-		return
-	}
-	if len(uncached) == 0 && !s.log.Cached(lo) {
-		return // the read failed; raft tries again when the followers next answer a heartbeat
-	}
-	if !s.replica.view.Load().isLeader {
-		return
-	}
+// arrived says whether a prefetch has brought its first entry into memory.
+func (s *storage) arrived(p prefetched) bool { return len(p.uncached) > 0 || s.log.Cached(p.lo) }
 
-	s.uncached = uncached
-	s.replica.resumeSending(func(f followers.Replica) bool { return f.Next <= lo })
+// offer lets raft read the entries of a prefetch while send runs, even if the log's cache has no space for them.
+func (s *storage) offer(p prefetched, send func()) {
+	s.uncached = p.uncached
+	send()
 	s.uncached = nil
 }
 
@@ -214,17 +226,16 @@ func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 
-	r := s.replica
-	index, term, data, err := r.sm.Snapshot()
+	index, term, data, err := s.sm.Snapshot()
 	if err != nil {
-		r.svc.cfg.Logger.Warn("no snapshot for a lagging follower", "topic", r.topic, "partition", r.partition, "error", err)
+		s.logger.Warn("no snapshot for a lagging follower", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 
 	// The applier may have applied a configuration change that the shard has not handled yet. Then
 	// the configuration at index is unknown here.
-	conf, inHistory := r.confs.At(index)
-	confKnown := inHistory && r.confs.Complete()
+	conf, inHistory := s.confs.At(index)
+	confKnown := inHistory && s.confs.Complete()
 	stateIsEmpty := index == 0
 	if stateIsEmpty || !confKnown {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable

@@ -38,25 +38,19 @@ func (p Position) Compare(o Position) int {
 // Position passes the end of the replica's log to done, which is called once, on the shard. If the replica is
 // fenced or stopped, done gets ErrFenced or ErrStopped.
 func (s Survivor) Position(done func(Position, error)) {
-	r := s.Replica
-	r.shard.post(event{
-		replica: r,
-		kind:    evFunc,
-		fn:      func() { done(s.position(), nil) },
-		refuse:  func(err error) { done(Position{}, err) },
-	})
+	refuse := func(err error) { done(Position{}, err) }
+	s.Replica.request(refuse, func(d *driver) { done(d.position(), nil) })
 }
 
-func (s Survivor) position() Position {
-	r := s.Replica
-	r.process() // gives the log the entries that raft has accepted
+func (d *driver) position() Position {
+	d.process() // gives the log the entries that raft has accepted
 
 	p := Position{
-		Term:      r.rn.BasicStatus().GetTerm(),
-		LastIndex: r.log.LastIndex(),
-		Copying:   r.catchUp.Copying(),
+		Term:      d.rn.BasicStatus().GetTerm(),
+		LastIndex: d.log.LastIndex(),
+		Copying:   d.catchUp.Copying(),
 	}
-	p.LastTerm, _ = r.log.Term(p.LastIndex) // the log always knows the term of its last index
+	p.LastTerm, _ = d.log.Term(p.LastIndex) // the log always knows the term of its last index
 	return p
 }
 
@@ -102,22 +96,26 @@ func (s Survivor) LastUnapplied(match func(*raftpb.Entry) bool) (*raftpb.Entry, 
 // data, and the change that makes this replica the only member. term must be above all earlier terms. The caller
 // repeats the call until the replica leads in a later term.
 func (s Survivor) TakeOver(term, below uint64, data []byte) {
-	r := s.Replica
-	r.shard.post(event{replica: r, kind: evFunc, fn: func() { s.advance(term, below, data) }})
+	s.Replica.post(takeover{term: term, below: below, data: data}.advance)
+}
+
+// takeover has the arguments of a call of TakeOver.
+type takeover struct {
+	term, below uint64
+	data        []byte
 }
 
 // advance takes the next step of TakeOver, on the shard. The call is repeated, also after a restart, so the log is the
 // only record of how far the takeover has come. Nothing but the takeover writes entries of term.
-func (s Survivor) advance(term, below uint64, data []byte) {
-	r := s.Replica
-	r.wake()
-	at := s.position()
+func (t takeover) advance(d *driver) {
+	d.wake()
+	at := d.position()
 
-	superseded := at.LastTerm > term
-	appended := at.LastTerm == term
-	allCommitted := r.journal.Commit() == at.LastIndex
-	_, allApplied := r.settled()
-	alone := slices.Equal(r.MemberIDs(), []uint64{r.id})
+	superseded := at.LastTerm > t.term
+	appended := at.LastTerm == t.term
+	allCommitted := d.journal.Commit() == at.LastIndex
+	_, allApplied := d.settled()
+	alone := slices.Equal(d.replica.MemberIDs(), []uint64{d.id})
 
 	switch {
 	case at.Copying || superseded:
@@ -132,37 +130,35 @@ func (s Survivor) advance(term, below uint64, data []byte) {
 	case appended && allApplied && alone:
 		// 3. The membership change is in force, and only the election is missing. The replica wins it with its own
 		// vote. A candidate is left alone, because a new campaign would discard the vote that it is writing.
-		if r.rn.BasicStatus().RaftState == raft.StateFollower {
-			_ = r.rn.Campaign() // it would campaign after an election timeout in any case
+		if d.rn.BasicStatus().RaftState == raft.StateFollower {
+			_ = d.rn.Campaign() // it would campaign after an election timeout in any case
 		}
 
 	default:
 		// This is the first call, or a crash has left only a part of an earlier call's write: the log ends in term,
 		// but lacks the membership change or its commit index. Then both entries are appended again, so the state
 		// machine may get data more than once.
-		s.appendEntries(at, term, below, data)
+		t.appendEntries(d, at)
 	}
 }
 
 // appendEntries gives raft the fictitious leader's append, with the two entries of TakeOver.
-func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
-	r := s.Replica
-
+func (t takeover) appendEntries(d *driver, at Position) {
 	// Entries above the commit index are kept too, because the lost majority may have acknowledged them to clients.
-	last := min(at.LastIndex, below-1)
-	lastTerm, _ := r.log.Term(last)
+	last := min(at.LastIndex, t.below-1)
+	lastTerm, _ := d.log.Term(last)
 
-	change, _ := membership.Encode(membership.TakeOver(r.id)) // it can't fail
+	change, _ := membership.Encode(membership.TakeOver(d.id)) // it can't fail
 	entries := []*raftpb.Entry{
-		{Term: new(term), Index: new(last + 1), Data: data},
-		{Term: new(term), Index: new(last + 2), Type: raftpb.EntryConfChangeV2.Enum(), Data: change},
+		{Term: new(t.term), Index: new(last + 1), Data: t.data},
+		{Term: new(t.term), Index: new(last + 2), Type: raftpb.EntryConfChangeV2.Enum(), Data: change},
 	}
 
-	r.step(&raftpb.Message{
+	d.step(&raftpb.Message{
 		Type:    raftpb.MsgApp.Enum(),
 		From:    new(uint64(nobody)),
-		To:      new(r.id),
-		Term:    new(max(term, at.Term)), // raft ignores an append from a term below its own
+		To:      new(d.id),
+		Term:    new(max(t.term, at.Term)), // raft ignores an append from a term below its own
 		Index:   new(last),
 		LogTerm: new(lastTerm),
 		Entries: entries,
@@ -170,5 +166,5 @@ func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
 	})
 
 	// Raft now takes the sender for its leader, which must not be published.
-	_ = r.rn.ForgetLeader() // a follower never refuses that
+	_ = d.rn.ForgetLeader() // a follower never refuses that
 }

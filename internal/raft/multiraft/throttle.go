@@ -24,29 +24,30 @@ import (
 // throttleAppend removes the entries from an append to a learner that exceed the budgets, and takes
 // the others out of the budgets. The first entry is sent whole even if it is larger than the
 // remaining budget. send is false if nothing may be sent. complete is true if nothing was removed.
-func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete bool) {
-	t := r.svc.cfg.Throttle
+func (d *driver) throttleAppend(m *raftpb.Message, node int32) (send, complete bool) {
+	t := d.svc.cfg.Throttle
 	if t == nil || m.GetType() != raftpb.MsgApp || len(m.Entries) == 0 {
 		return true, true
 	}
-	if !r.confs.Learns(m.GetTo()) {
+	if !d.confs.Learns(m.GetTo()) {
 		return true, true
 	}
 
-	most := r.svc.cfg.MaxEntryBytes
-	limit := t.Outbound(r.topic, r.partition, node)
+	topic, partition := d.replica.topic, d.replica.partition
+	most := d.svc.cfg.MaxEntryBytes
+	limit := t.Outbound(topic, partition, node)
 	if limit != nil {
-		if limit.Wait(r.svc.cfg.Clock.Now()) > 0 {
+		if limit.Wait(d.svc.cfg.Clock.Now()) > 0 {
 			return false, false
 		}
 		most = limit.Piece(most)
 	}
 
-	needsAllowance := t.Receives(r.topic, r.partition, node) || t.Moving(r.topic, r.partition, node)
-	ration := r.followers.Ration(m, most, needsAllowance, r.tickCount)
+	needsAllowance := t.Receives(topic, partition, node) || t.Moving(topic, partition, node)
+	ration := d.followers.Ration(m, most, needsAllowance, d.tickCount)
 	if ration.Ask > 0 {
 		ask := followers.AllowanceMessage{Kind: followers.Ask, Bytes: ration.Ask}
-		r.roster.Peer(m.GetTo(), node).Send(transport.KindAllowance, ask.Encode())
+		d.roster.Peer(m.GetTo(), node).Send(transport.KindAllowance, ask.Encode())
 	}
 	if ration.Entries == 0 {
 		return false, false
@@ -62,44 +63,44 @@ func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete 
 
 // receiveAllowance handles a leader's request on the learner, and the learner's answer on the
 // leader.
-func (r *Replica) receiveAllowance(from Peer, body []byte) {
+func (d *driver) receiveAllowance(from Peer, body []byte) {
 	m, ok := followers.DecodeAllowance(body)
 	switch {
 	case !ok:
 	case m.Kind == followers.Ask:
-		r.catchUp.Asked(from, m.Bytes)
-		r.grantAllowance()
-	case m.Kind == followers.Give && r.view.Load().isLeader && r.confs.Learns(from.Replica):
-		r.followers.Granted(from.Replica, m.Bytes)
-		r.resumeSending(func(f followers.Replica) bool { return f.ID == from.Replica })
+		d.catchUp.Asked(from, m.Bytes)
+		d.grantAllowance()
+	case m.Kind == followers.Give && d.view.isLeader && d.confs.Learns(from.Replica):
+		d.followers.Granted(from.Replica, m.Bytes)
+		d.resumeSending(func(f followers.Replica) bool { return f.ID == from.Replica })
 	}
 }
 
 // grantAllowance grants the allowance for which this learner was asked, if its node's budget allows
 // it now. It is called again at every tick.
-func (r *Replica) grantAllowance() {
-	bytes := r.catchUp.Wanted()
+func (d *driver) grantAllowance() {
+	bytes := d.catchUp.Wanted()
 	if bytes == 0 {
 		return
 	}
 
-	if limit := r.svc.cfg.Throttle.Inbound(r.topic, r.partition); limit != nil {
-		if limit.Wait(r.svc.cfg.Clock.Now()) > 0 {
+	if limit := d.svc.cfg.Throttle.Inbound(d.replica.topic, d.replica.partition); limit != nil {
+		if limit.Wait(d.svc.cfg.Clock.Now()) > 0 {
 			return
 		}
 		bytes = int64(limit.Piece(int(bytes)))
 		limit.Spend(int(bytes))
 	}
-	r.catchUp.Grant(bytes)
+	d.catchUp.Grant(bytes)
 }
 
 // resumeSending makes raft try at once to send entries to the active followers for which waiting
 // returns true. The library has no call for this, but it sends entries when a follower answers a
 // heartbeat. So raft gets such an answer from here. That claims nothing false, because an active
 // follower has answered within the last election timeout.
-func (r *Replica) resumeSending(waiting func(followers.Replica) bool) {
-	for _, id := range r.followers.Resumable(r.observeFollowers(), waiting) {
-		term := r.view.Load().term
-		r.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(r.id), Term: new(term)})
+func (d *driver) resumeSending(waiting func(followers.Replica) bool) {
+	for _, id := range d.followers.Resumable(d.observeFollowers(), waiting) {
+		term := d.view.term
+		d.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(d.id), Term: new(term)})
 	}
 }

@@ -253,5 +253,5 @@ func TestAVoterWhoseLogHangsDoesNotKeepUp(t *testing.T) {
 }
 
 func commitsWithout(r *Replica, replica uint64) bool {
-	return r.followers.CommitsWithout(r.observeFollowers(), replica)
+	return r.driver().followers.CommitsWithout(r.driver().observeFollowers(), replica)
 }

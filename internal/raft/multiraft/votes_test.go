@@ -93,7 +93,7 @@ func TestProposalThatRaftDropsIsAnswered(t *testing.T) {
 			t.Errorf("proposal %d: %+v", i, o)
 		}
 	}
-	if n := c.replica(l).queue.Bytes(); n != 0 {
+	if n := c.replica(l).driver().queue.Bytes(); n != 0 {
 		t.Errorf("%d bytes are still counted as queued", n)
 	}
 }
@@ -118,7 +118,7 @@ func TestSnapshotIsInstalledOnceItsMarkIsDurable(t *testing.T) {
 	c.noLog[f] = true
 	c.sm(f).stageDone(nil)
 	c.tick(3)
-	if !c.replica(f).catchUp.Installing() {
+	if !c.replica(f).driver().catchUp.Installing() {
 		t.Fatal("raft did not take the snapshot")
 	}
 	if installed {
