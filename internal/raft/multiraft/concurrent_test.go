@@ -27,6 +27,7 @@ func TestManyShardsLoseNoWakeUp(t *testing.T) {
 					cfg.MaxWindowBytes = 256 << 10
 				}
 			})
+			c.awaitConnections()
 
 			var wg sync.WaitGroup
 			for group := uint64(100); group < 148; group++ {
@@ -35,6 +36,18 @@ func TestManyShardsLoseNoWakeUp(t *testing.T) {
 			}
 			wg.Wait()
 		})
+	}
+}
+
+// awaitConnections waits until each node is connected to all others. The nodes start one after another, so their first
+// attempts to connect fail, and a failed attempt drops the queued messages. Without ticks, nobody sends those again.
+func (c *netCluster) awaitConnections() {
+	for id, n := range c.nodes {
+		for other := range c.nodes {
+			if other != id {
+				poll.Until(c.t, patience, "a connection", func() bool { return n.client.Connected(other) })
+			}
+		}
 	}
 }
 
