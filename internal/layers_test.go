@@ -33,7 +33,8 @@ var folders = []folder{
 	{"base", map[string][]string{
 		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "flaghelp": nil, "iosched": {"vfs", "waits"},
 		"inputs": nil, "loglines": nil, "patterns": nil, "printable": nil, "pseudonyms": nil,
-		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
+		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"},
+		"semaphore": {"clock", "waits"}, "socket": nil, "spool": nil,
 		"throttle": nil, "uuids": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
 	{"config", map[string][]string{".": {"charset"}, "charset": nil}},
@@ -111,18 +112,21 @@ var folders = []folder{
 		"timesync":                nil,
 	}},
 	{"partition", map[string][]string{
+		"backlog":   nil,
 		"share":     nil,
 		"store":     nil,
 		"producers": nil,
 		"catchup":   {"store"},
 		"integrity": {"catchup", "store"},
-		"state":     {"catchup", "integrity", "producers", "share"},
-		"role":      {"state"},
+		"state":     {"backlog", "catchup", "integrity", "producers", "share"},
+		"role":      {"backlog", "state"},
 		"appender":  {"state", "store"},
 		"reader":    {"integrity", "role", "state", "store"},
-		".":         {"appender", "catchup", "integrity", "producers", "reader", "role", "share", "state", "store"},
-		"cleaner":   {"."},
-		"scrub":     {".", "integrity"},
+		".": {
+			"appender", "backlog", "catchup", "integrity", "producers", "reader", "role", "share", "state", "store",
+		},
+		"cleaner": {"."},
+		"scrub":   {".", "integrity"},
 	}},
 	// Package coord runs the state machines that group and txn are. It knows neither.
 	{"coord", map[string][]string{

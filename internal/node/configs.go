@@ -169,7 +169,8 @@ func (c *Core) partitionLimits() partition.Limits {
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
 		ScheduleBytes: c.cfg.Budget(config.JobScheduleBudget), RetryBytes: c.cfg.Budget(config.JobRetryBudget),
-		PartitionBytes: partitionBytes, NodeBytes: nodeBytes, DeferredBytes: c.cfg.Limits.WALMaxBytes / 4,
+		WindowBytes: produceBytes(c.cfg), PartitionBytes: partitionBytes, NodeBytes: nodeBytes,
+		DeferredBytes: c.cfg.Limits.WALMaxBytes / 4,
 	}
 }
 

@@ -41,7 +41,7 @@ func TestStoredHeadersAreTrue(t *testing.T) {
 				t.Fatalf("%s: %d answers, %v", s.Name, r.n, r.res.Err)
 			}
 			if r.res.Err != nil {
-				if p := c.leader.p; len(c.leader.queue) != 0 || p.inFlightBytes.Load() != 0 {
+				if p := c.leader.p; len(c.leader.queue) != 0 || p.backlog.Bytes() != 0 {
 					t.Fatalf("%s: refused, and something was enqueued", s.Name)
 				}
 				continue

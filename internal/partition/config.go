@@ -14,10 +14,9 @@ import (
 
 // Limits bound the memory and the background work of a node's partitions. Zero means the default.
 type Limits struct {
-	// PartitionBytes and NodeBytes bound the bytes of batches that were given to Produce and whose
-	// done has not been called. Beyond them Produce answers multiraft.ErrOverloaded. That is rare,
-	// because the server stops reading from clients earlier. Defaults 128 MiB and 512 MiB.
-	PartitionBytes, NodeBytes int64
+	// WindowBytes, PartitionBytes and NodeBytes are the largest window of a backlog, its cap, and the budget of all
+	// backlogs (package backlog). Defaults 16 MiB, 128 MiB and 512 MiB.
+	WindowBytes, PartitionBytes, NodeBytes int64
 	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions
 	// together. Beyond it Produce answers ErrTooManyProducers to new producers. Default 128 MiB.
 	ProducerBytes int64
@@ -77,6 +76,7 @@ type Limits struct {
 }
 
 func (l *Limits) setDefaults() {
+	defaults.Set(&l.WindowBytes, 16<<20)
 	defaults.Set(&l.PartitionBytes, 128<<20)
 	defaults.Set(&l.NodeBytes, 512<<20)
 	defaults.Set(&l.ProducerBytes, 128<<20)

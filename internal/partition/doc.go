@@ -61,6 +61,7 @@
 // # Packages below this one
 //
 //   - state: the applied state, the decisions of the leader, and the encoding of checkpoints and commands
+//   - backlog: limits the proposals that have no outcome yet
 //   - role: whether the replica serves as the leader, and if not, why
 //   - appender: writes the batches of committed entries to the segments
 //   - reader: checks clients' offsets and epochs, and reads the segments for them

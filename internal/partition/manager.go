@@ -17,10 +17,13 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -124,7 +127,9 @@ type ManagerConfig struct {
 	Throttle *throttle.Replication
 	// CatchUpRate returns the bytes per second that this node may send to replicas that catch up. It may be nil.
 	CatchUpRate func() int64
-	Limits      Limits
+	// BacklogWaits learns of the batches that wait for a backlog. It may be nil.
+	BacklogWaits *waits.Queue
+	Limits       Limits
 }
 
 func (c *ManagerConfig) catchUpRate() int64 {
@@ -137,12 +142,12 @@ func (c *ManagerConfig) catchUpRate() int64 {
 // Manager owns all topic partitions of a node. Its step does their background work, one piece at a
 // time: flushing and checkpoints, retention, the removal of files, catching up.
 type Manager struct {
-	cfg           ManagerConfig
-	inFlightBytes atomic.Int64 // bytes between Produce and done, all partitions
-	stats         stats
-	traffic       traffic
-	migration     func() *migrate.Progress // calls beginMigration once
-	migrations    migrations
+	cfg        ManagerConfig
+	backlogs   backlog.Budget
+	stats      stats
+	traffic    traffic
+	migration  func() *migrate.Progress // calls beginMigration once
+	migrations migrations
 
 	// Shared by the parts of all partitions (parts.go).
 	integrity integrity.Node
@@ -191,6 +196,11 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		byName:      make(map[record.TopicPartition]*Partition),
 		byRaftGroup: make(map[uint64]*Partition),
 		leaving:     make(map[uint64]bool),
+	}
+	m.backlogs.PartitionBytes, m.backlogs.NodeBytes = cfg.Limits.PartitionBytes, cfg.Limits.NodeBytes
+	m.backlogs.Window = semaphore.WindowConfig{
+		Clock: cfg.Clock, Waits: cfg.BacklogWaits,
+		Start: backlog.StartBytes, Least: backlog.LeastBytes, Most: cfg.Limits.WindowBytes,
 	}
 	m.slots = cfg.Limits.Staging
 	m.stats.producers.Bytes.Limit = cfg.Limits.ProducerBytes

@@ -92,7 +92,7 @@ func (m *Mirror) write(ctx context.Context, at *Position, entries ...[]byte) (fi
 	w := state.NewMirrorWrite(at)
 	done := make(chan error, len(entries))
 	for i, data := range entries {
-		r.Enqueue(w.Proposal(i, data, done))
+		m.role.Enqueue(r, w.Proposal(i, data, done))
 	}
 	for range entries {
 		outcome, err := clock.Recv(m.clock, ctx, done)

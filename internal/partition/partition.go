@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"uuid"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/role"
 	"github.com/chronik-go/chronik/internal/partition/state"
@@ -47,9 +47,9 @@ type Partition struct {
 	offsets *state.Offsets // those of machine
 	role    *role.Role     // whether the replica serves, and its member in the Raft group
 
-	inFlightBytes atomic.Int64 // between Produce and done
-	held          heldBatches
-	filling       segment.Filling // tracks how full the newest extent is; only the write-ahead log's writer uses it
+	backlog *backlog.Backlog // the proposals that have no outcome yet
+	held    heldBatches
+	filling segment.Filling // tracks how full the newest extent is; only the write-ahead log's writer uses it
 
 	joining    joining
 	scheduled  scheduled

@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/partition/appender"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/partition/reader"
@@ -77,7 +78,8 @@ func (p *Partition) addParts(dir string) {
 		Totals: &p.manager.stats.producers, Account: budget.AccountOf(p.topic), Applied: p.checker.NoteApplied,
 	})
 	p.offsets = p.machine.Offsets()
-	p.role = role.New(p.raftGroup, p.machine)
+	p.backlog = backlog.New(&p.manager.backlogs)
+	p.role = role.New(p.raftGroup, p.machine, p.backlog)
 	p.appender = appender.New(appender.Config{
 		Store: p.store, Logger: p.logger, Segments: p.manager.segmentsOf(p.topic), Placed: p.role.Placed,
 		FreeReserve: p.manager.freeReserve,

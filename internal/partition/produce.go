@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/state"
-	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // ProduceResult is the outcome of a Produce.
@@ -31,9 +31,8 @@ type produceProposal struct {
 	refused   bool  // the batch was rejected before it was proposed
 	done      func(ProduceResult)
 
-	delay    Delay
-	proposed func() // WriteRequest.Proposed
-	wasHeld  bool   // the batch was offered to the Holder
+	delay  Delay
+	ticket backlog.Ticket
 }
 
 // Done implements multiraft.Proposal.
@@ -45,10 +44,10 @@ func (pr *produceProposal) Done(err error) {
 	}
 }
 
-// finish releases the bytes that reserve has counted, and answers.
+// finish answers, and only then lets waiting batches proceed: done may have to stop those behind a failed one.
 func (pr *produceProposal) finish(err error) {
 	p := pr.partition
-	p.unreserve(int64(len(pr.Records)))
+	defer pr.ticket.Release(err == nil)
 	if pr.done == nil {
 		return
 	}
@@ -96,10 +95,12 @@ type WriteRequest struct {
 	Validation ValidationResult
 	// Delay needs ManagerConfig.Remote, unless it is NoDelay.
 	Delay Delay
-	// Proposed may be nil. With ThroughBucket it is called when the batch's wait is over, before done, unless the batch is
-	// rejected earlier. It must not block.
-	Proposed func()
+	// Ticket is zero, unless the batch has waited for the partition's Backlog. The partition releases it.
+	Ticket backlog.Ticket
 }
+
+// Backlog returns the partition's backlog, for which a caller of Write may wait.
+func (p *Partition) Backlog() *backlog.Backlog { return p.backlog }
 
 // Produce is Write for a client's non-transactional batch, in any term.
 func (p *Partition) Produce(records []byte, done func(ProduceResult)) {
@@ -110,7 +111,12 @@ func (p *Partition) Produce(records []byte, done func(ProduceResult)) {
 // be nil (acks=0). It is called exactly once, on any goroutine, possibly before Write returns, and must not block.
 func (p *Partition) Write(req WriteRequest, done func(ProduceResult)) {
 	err := p.enqueueBatch(&req, done)
-	if err == nil || done == nil {
+	if err == nil {
+		return
+	}
+
+	defer req.Ticket.Release(false) // after done, as in produceProposal.finish
+	if done == nil {
 		return
 	}
 
@@ -121,7 +127,7 @@ func (p *Partition) Write(req WriteRequest, done func(ProduceResult)) {
 	done(res)
 }
 
-// enqueueBatch does the work of Write. If it returns an error, it never calls done.
+// enqueueBatch does the work of Write. If it returns an error, it neither calls done nor releases the ticket.
 func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) error {
 	r, err := p.role.Leader()
 	if err != nil {
@@ -139,20 +145,27 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 	if err != nil {
 		return err
 	}
-	reserved := p.reserve(int64(len(batch)))
-	if !reserved {
-		return fmt.Errorf("%w: %s-%d", multiraft.ErrOverloaded, p.topic, p.index)
+	class := backlog.Client
+	if p.internal || req.Origin == FromCoordinator {
+		class = backlog.Coordinator
+	}
+	if err := p.backlog.Admit(&req.Ticket, class, int64(len(batch))); err != nil {
+		return err
 	}
 
 	pr := &produceProposal{
 		partition:      p,
 		done:           done,
 		delay:          req.Delay,
-		proposed:       req.Proposed,
+		ticket:         req.Ticket,
 		Records:        batch,
 		Header:         header,
 		UsesAppendTime: cfg.TimestampType == LogAppendTime,
 		Term:           req.Term,
+	}
+	if req.Delay == ThroughBucket {
+		// The batch has waited for the window, so a partition that is behind slows its producers down as usual.
+		pr.ticket.Pause()
 	}
 	if faults := req.Validation.Faults; len(faults) > 0 {
 		pr.Refusal = &RecordErrors{Err: ErrInvalidRecord, Records: faults}
@@ -165,26 +178,4 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 	pr.Transaction = *req.Transaction
 	p.joining.enqueue(r, pr)
 	return nil
-}
-
-// reserve counts bytes against the partition's and the node's limits, and says whether they allow it. A batch may
-// exceed a limit if no other batch counts against that limit, because it could never be written otherwise.
-func (p *Partition) reserve(size int64) bool {
-	partitionBytes := p.inFlightBytes.Add(size)
-	nodeBytes := p.manager.inFlightBytes.Add(size)
-
-	limits := &p.manager.cfg.Limits
-	partitionFull := partitionBytes > limits.PartitionBytes && partitionBytes > size
-	nodeFull := nodeBytes > limits.NodeBytes && nodeBytes > size
-	if partitionFull || nodeFull {
-		p.unreserve(size)
-		return false
-	}
-	return true
-}
-
-// unreserve undoes reserve.
-func (p *Partition) unreserve(size int64) {
-	p.inFlightBytes.Add(-size)
-	p.manager.inFlightBytes.Add(-size)
 }

@@ -67,7 +67,7 @@ func TestBatchAloneIsTheEntryWithoutACopy(t *testing.T) {
 		t.Fatal("the batch was copied")
 	}
 	c.flow()
-	if got := c.leader.p.inFlightBytes.Load() + c.leader.m.inFlightBytes.Load(); got != 0 {
+	if got := c.leader.p.backlog.Bytes(); got != 0 {
 		t.Fatalf("%d bytes still counted", got)
 	}
 }
@@ -370,7 +370,7 @@ func TestProduceRefusals(t *testing.T) {
 			var r result
 			c.leader.p.Produce(bytes.Clone(tc.batch), r.done)
 			r.want(t, 0, tc.want)
-			if len(c.leader.queue) != 0 || c.leader.p.inFlightBytes.Load() != 0 {
+			if len(c.leader.queue) != 0 || c.leader.p.backlog.Bytes() != 0 {
 				t.Fatal("something was enqueued")
 			}
 			if errors.Is(tc.want, ErrInvalidTimestamp) {
@@ -422,25 +422,6 @@ func TestCodecsPassThroughUntouched(t *testing.T) {
 			t.Fatalf("%v: bytes after the leader epoch changed", codec)
 		}
 	}
-}
-
-func TestInflightBytesAreCapped(t *testing.T) {
-	size := int64(len(makeBatch(t, batchSpec{records: 4})))
-	c := newCluster(t, 1, func(c *cluster) { c.limits.PartitionBytes = 2 * size })
-	c.elect(0, false)
-	a, b := c.send(batchSpec{records: 4}), c.send(batchSpec{records: 4})
-	c.send(batchSpec{records: 4}).want(t, 0, multiraft.ErrOverloaded)
-	c.flow()
-	a.want(t, 0, nil)
-	b.want(t, 4, nil)
-	big := c.send(batchSpec{records: 400}) // alone it may exceed the cap
-	c.flow()
-	big.want(t, 8, nil)
-	c.leader.m.cfg.Limits.NodeBytes = size
-	ok := c.send(batchSpec{records: 4})
-	c.send(batchSpec{records: 4}).want(t, 0, multiraft.ErrOverloaded)
-	c.flow()
-	ok.want(t, 408, nil)
 }
 
 func TestWritesAreRefusedWhenTheDiskIsNearlyFull(t *testing.T) {

@@ -50,7 +50,6 @@ func (h *heldBatches) propose(r Replica, pr *produceProposal) {
 	}
 
 	number := h.released + uint64(len(h.queue))
-	pr.wasHeld = true
 	h.queue = append(h.queue, pr)
 
 	held := h.holder.Hold(h.raftGroup, pr.Records, func() { h.releaseThrough(r, number) })
@@ -82,9 +81,7 @@ func (h *heldBatches) releaseAll(r Replica) bool {
 // release enqueues the first count batches. mu is held.
 func (h *heldBatches) release(r Replica, count int) {
 	for _, pr := range h.queue[:count] {
-		if pr.proposed != nil {
-			pr.proposed()
-		}
+		pr.ticket.Resume()
 		r.Enqueue(pr)
 	}
 
@@ -96,7 +93,3 @@ func (h *heldBatches) release(r Replica, count int) {
 // ReleaseDelayed implements multiraft.Delaying. It must also be called when the leadership has ended, so that the held
 // batches fail at once, and are sent to the next leader before their producers write there.
 func (p *Partition) ReleaseDelayed() (released bool) { return p.held.releaseAll(p.role.Raft()) }
-
-// Admitted implements multiraft.AdmittedProposal. If the queue refused a batch after its wait, the next one of the same
-// producer could overtake it. Partition.reserve has counted the batch all along.
-func (pr *produceProposal) Admitted() bool { return pr.wasHeld }

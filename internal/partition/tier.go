@@ -159,7 +159,8 @@ func (t *Tier) propose(ctx context.Context, arg uint64, kind state.CommandKind, 
 	if r == nil {
 		return multiraft.ErrStopped
 	}
-	r.Enqueue(&state.CommandProposal{Kind: kind, Arg: int64(arg), Body: body, Respond: func(err error) { done <- err }})
+	respond := func(err error) { done <- err }
+	t.role.Enqueue(r, &state.CommandProposal{Kind: kind, Arg: int64(arg), Body: body, Respond: respond})
 	outcome, err := clock.Recv(t.clock, ctx, done)
 	return cmp.Or(err, outcome)
 }

@@ -26,7 +26,7 @@ func (p *Partition) EndTransaction(term uint64, e Ending, done func(offset int64
 		done(-1, fmt.Errorf("%w: the partition is being recovered", multiraft.ErrOverloaded))
 		return
 	}
-	r.Enqueue(&state.MarkerProposal{Ending: e, Term: term, Respond: done})
+	p.role.Enqueue(r, &state.MarkerProposal{Ending: e, Term: term, Respond: done})
 }
 
 // OpenTransactions lists the transactions that are open here, the oldest first.

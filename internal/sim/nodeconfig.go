@@ -85,7 +85,7 @@ func (s *settings) tune(t *nodepkg.Tuning) {
 
 func (s *settings) tuneGroups(c *multiraft.Config) {
 	c.Shards, c.TickInterval, c.ElectionTicks, c.HeartbeatTicks = s.shards, s.tick, 10, s.beat
-	c.MaxEntryBytes, c.MaxUnappliedBytes, c.MaxQueuedBytes = s.maxEntry, s.maxUnapplied, 64<<10
+	c.MaxEntryBytes, c.MaxUnappliedBytes = s.maxEntry, s.maxUnapplied
 	c.MaxInflightBytes, c.MaxAppendBacklog, c.PrefetchBytes = s.maxInflight, s.backlog, 4<<10
 	c.MaxWindowBytes = s.maxUnapplied
 	c.HangLimit = 75 * s.tick
@@ -102,6 +102,7 @@ func (s *settings) tuneBroker(c *broker.Config) {
 
 func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 	c.Limits = s.limits
+	c.Limits.WindowBytes, c.Limits.PartitionBytes = int64(s.produceBytes), s.maxUnapplied+64<<10
 	c.Limits.ScheduleJobs = 8
 	configs := c.Configs
 	c.Configs = func(topic string) partition.TopicConfig {

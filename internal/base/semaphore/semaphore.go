@@ -8,15 +8,18 @@ package semaphore
 
 import (
 	"container/list"
+	"context"
 	"sync"
+	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Semaphore is a limit in bytes with a queue of waiters. It is safe for concurrent use.
 type Semaphore struct {
-	// Waits learns of the waits in Account.Grow. Callers of Claim report their own. It may be nil, and must be set before
-	// the first use.
+	// Waits learns of the waits in Await and Account.Grow. Other callers of Claim report their own. It may be nil, and
+	// must be set before the first use.
 	Waits *waits.Queue
 
 	mu        sync.Mutex
@@ -85,6 +88,23 @@ func (s *Semaphore) Withdraw(c *Claim) (granted bool) {
 	return false
 }
 
+// Await waits for a claim until the timeout, the end of ctx or the closing of stop, and reports whether it was granted.
+func (s *Semaphore) Await(
+	ctx context.Context, clk clock.Clock, c *Claim, timeout time.Duration, stop <-chan struct{},
+) bool {
+	if c.Granted() {
+		return true
+	}
+
+	wait := s.Waits.Begin()
+	defer wait.End()
+
+	timedOut, stopTimer := clock.After(clk, timeout)
+	defer stopTimer()
+	clock.Select(clk, c.Ready(), timedOut, ctx.Done(), stop)
+	return s.Withdraw(c)
+}
+
 // TryAcquire takes n bytes if that needs no waiting.
 func (s *Semaphore) TryAcquire(n int64) bool {
 	s.mu.Lock()
@@ -139,19 +159,12 @@ func (s *Semaphore) Release(n int64) {
 	s.serveLocked()
 }
 
-// ReleaseAndResize is like Release, but first replaces the limit with the result of resize. That function runs under
-// the semaphore's lock, and is told whether claims wait.
-func (s *Semaphore) ReleaseAndResize(n int64, resize func(limit int64, contended bool) int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.used -= n
-	s.limit = resize(s.limit, s.queue.Len() > 0)
-	s.serveLocked()
-}
-
 // Resize changes the limit. Bytes that are held stay held.
 func (s *Semaphore) Resize(limit int64) {
-	s.ReleaseAndResize(0, func(int64, bool) int64 { return limit })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limit = limit
+	s.serveLocked()
 }
 
 // Size returns the limit.

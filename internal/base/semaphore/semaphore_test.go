@@ -84,7 +84,8 @@ func TestWaitersAreServedUnderTheNewLimit(t *testing.T) {
 	s.Add(100)
 	s.Claim(40, 0)
 
-	s.ReleaseAndResize(50, func(limit int64, _ bool) int64 { return limit / 2 })
+	s.Resize(s.Size() / 2)
+	s.Release(50)
 	expect(t, s, 50, 1)
 
 	s.Resize(90)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
@@ -488,7 +489,7 @@ func TestALightProducerDoesNotQueueForAFullStream(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 2)
 	b := f.nodes[1].b
-	b.produce.Limits.Streams.Add(2, int64(b.cfg.ForwardBytes))
+	b.produce.Stream(2).Bytes.Add(int64(b.cfg.ForwardBytes))
 
 	resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t, "one"), 11, produceReq(topic, 0, batch(t, "a", 1), -1))
 	if p := firstProduced(resp); p.ErrorCode != 0 {
@@ -503,10 +504,11 @@ func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 	topic := f.topic("t", 1, 2)
 	raftGroup, b := f.part("t", 0).group, f.nodes[1].b
 	const limit = 1000 // for one batch and its overhead
-	b.produce.Limits.InFlight = capacity.NewAdaptive(b.env.Clock, limit, limit, 100*limit)
-	b.produce.Limits.Streams = capacity.NewAdaptive(b.env.Clock, 1, 1, 1)
-	b.produce.Limits.Streams.Add(2, 1) // the stream is full
-	b.produce.Limits.LightStreams = b.produce.Limits.Streams
+	b.produce.Limits.InFlight = capacity.NewAdaptive(semaphore.WindowConfig{
+		Clock: b.env.Clock, Start: limit, Least: limit, Most: 100 * limit,
+	})
+	b.produce.Stream(2).Bytes.Add(int64(b.cfg.ForwardBytes)) // the stream is full
+	b.produce.Stream(2).Reserve.Add(int64(b.cfg.ForwardBytes))
 	b.produce.Limits.InFlight.Add(raftGroup, 1)
 	var wg sync.WaitGroup
 	for range 3 { // one waits for the stream, and the others for the partition's capacity

@@ -153,8 +153,8 @@ type Config struct {
 	LeaderChangeAge time.Duration
 	// LeaderWait is how long produced batches wait for the next leader of their partition; default 3 s.
 	LeaderWait time.Duration
-	// ProduceBytes bounds the bytes of batches in flight from this node's clients to one partition,
-	// ForwardBytes those in flight to another node. At these limits the connections of clients are
+	// ProduceBytes bounds the bytes of batches that this node forwards to one partition,
+	// ForwardBytes those that it forwards to one node. At these limits the connections of clients are
 	// not read. Defaults 16 and 48 MiB.
 	ProduceBytes, ForwardBytes int
 }

@@ -97,7 +97,8 @@ func TestATransactionalIDCountsWithItsBatch(t *testing.T) {
 	if p := firstProduced(ask[*kmsg.ProduceResponse](n.dial(t), 9, req)); p.ErrorCode != kerr.RequestTimedOut.Code {
 		t.Fatalf("%+v", p)
 	}
-	if _, ok := n.b.produce.Limits.InFlight.Acquire(t.Context(), part.group, maxTransactionalID, func() time.Duration { return 0 }); ok {
+	backlog := (&fakePart{n, part}).Backlog()
+	if _, ok := backlog.Enter(t.Context(), maxTransactionalID, func() time.Duration { return 0 }); ok {
 		t.Error("the id does not count")
 	}
 }

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -32,6 +34,7 @@ type partData struct {
 	fail           func(n int) error // called with the number of the batch
 	produces       int
 	watchers       partition.Watchers
+	backlogs       sync.Map            // by node
 	sink           bool                // acknowledge and keep nothing
 	stuck          bool                // transactions do not end here
 	unreadable     error               // the answer to a fetch
@@ -60,8 +63,23 @@ type fakePart struct {
 
 func (p *fakePart) leads() bool { node, _ := p.n.Leader(p.d.group); return node == p.n.id }
 func (p *fakePart) Write(req partition.WriteRequest, done func(partition.ProduceResult)) {
-	p.Produce(req.Records, done)
+	p.Produce(req.Records, func(r partition.ProduceResult) {
+		done(r)
+		req.Ticket.Release(r.Err == nil)
+	})
 }
+
+func (p *fakePart) Backlog() *backlog.Backlog {
+	b, ok := p.d.backlogs.Load(p.n.id)
+	if !ok {
+		cfg := &p.n.b.cfg
+		b, _ = p.d.backlogs.LoadOrStore(p.n.id, backlog.New(&backlog.Budget{Window: semaphore.WindowConfig{
+			Clock: cfg.Clock, Start: backlog.StartBytes, Least: backlog.LeastBytes, Most: int64(cfg.ProduceBytes),
+		}}))
+	}
+	return b.(*backlog.Backlog)
+}
+
 func (p *fakePart) Barrier(done func(error)) { done(nil) }
 
 func (p *fakePart) EndTransaction(_ uint64, _ partition.Ending, done func(int64, error)) {

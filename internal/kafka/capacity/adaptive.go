@@ -5,24 +5,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/base/waits"
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 )
 
-// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition, or a node that
-// batches are forwarded to. While a batch waits for capacity its connection is not read, so that TCP applies
-// backpressure. Refusing the batch would be worse: a client with several requests in flight would retry the batch after
-// later batches had been accepted, which reorders them.
-//
-// Each limit adapts to the latency of its batches, because an accepted batch must be answered long before its client
-// gives up, on a slow disk as on a fast one. The limit is halved when a batch takes longer than slowBatch, and grows
-// while batches are written in less than quickBatch and others wait. A batch that fails quickly does not raise the
-// limit, because many such failures are caused by overload.
+// Adaptive has a semaphore.Window for each key, on the bytes of batches that this node forwards. A key is a partition,
+// or a connection and a node.
 type Adaptive struct {
-	clk                clock.Clock
-	waits              *waits.Queue
-	start, least, most int64
-	shards             [16]shard
+	cfg    semaphore.WindowConfig
+	shards [16]shard
 }
 
 type shard struct {
@@ -32,28 +22,16 @@ type shard struct {
 
 // keyLimit is the limit of one key. It exists while a batch holds bytes of it or waits for them.
 type keyLimit struct {
-	Limit
-	halved time.Time // when the limit was last halved; guarded by the semaphore's lock
-	refs   int       // batches that hold or wait for bytes; guarded by the shard's mu
+	semaphore.Window
+	refs int // batches that hold or wait for bytes; guarded by the shard's mu
 }
 
-const (
-	slowBatch  = 2 * time.Second
-	quickBatch = 500 * time.Millisecond
-)
-
-// NewAdaptive returns limits that begin at start bytes and stay between least and most.
-func NewAdaptive(clk clock.Clock, start, least, most int64) *Adaptive {
-	a := &Adaptive{clk: clk, start: min(start, most), least: min(least, most), most: most}
+// NewAdaptive returns limits that are all idle.
+func NewAdaptive(cfg semaphore.WindowConfig) *Adaptive {
+	a := &Adaptive{cfg: cfg}
 	for i := range a.shards {
 		a.shards[i].limits = map[uint64]*keyLimit{}
 	}
-	return a
-}
-
-// ReportTo makes new limits report their waits to queue, which may be nil. It returns a.
-func (a *Adaptive) ReportTo(queue *waits.Queue) *Adaptive {
-	a.waits = queue
 	return a
 }
 
@@ -73,9 +51,8 @@ func (a *Adaptive) share(key uint64, n int64) Share {
 	defer s.mu.Unlock()
 	l := s.limits[key]
 	if l == nil {
-		l = &keyLimit{Limit: Limit{clk: a.clk}}
-		l.Init(a.start)
-		l.Waits = a.waits
+		l = new(keyLimit)
+		l.Init(&a.cfg)
 		s.limits[key] = l
 	}
 	l.refs++
@@ -92,22 +69,10 @@ func (s Share) unref() {
 	}
 }
 
-// Acquire takes n bytes of a key's limit. It waits in line for them until the timeout or the end of
-// ctx, and returns false if it did not get them. timeout is called only if there is something to
-// wait for.
+// Acquire is semaphore.Window.Acquire for a key's limit.
 func (a *Adaptive) Acquire(ctx context.Context, key uint64, n int64, timeout func() time.Duration) (Share, bool) {
 	s := a.share(key, n)
-	if s.l.TryAcquire(n) || s.l.Acquire(ctx, n, timeout(), nil) {
-		return s, true
-	}
-	s.unref()
-	return Share{}, false
-}
-
-// TryAcquire is like Acquire, but does not wait.
-func (a *Adaptive) TryAcquire(key uint64, n int64) (Share, bool) {
-	s := a.share(key, n)
-	if s.l.TryAcquire(n) {
+	if s.l.Acquire(ctx, n, timeout) {
 		return s, true
 	}
 	s.unref()
@@ -121,21 +86,8 @@ func (a *Adaptive) Add(key uint64, n int64) Share {
 	return s
 }
 
-// Release gives the bytes back. took is how long the batch was in flight, and written says whether
-// it succeeded.
+// Release gives the bytes back. The arguments are those of semaphore.Window.Release.
 func (s Share) Release(took time.Duration, written bool) {
-	s.l.ReleaseAndResize(s.n, func(limit int64, contended bool) int64 {
-		switch {
-		case took > slowBatch:
-			// Batches that were in flight together are slow for the same reason: they halve the limit once.
-			if now := s.of.clk.Now(); now.Sub(s.l.halved) > took {
-				s.l.halved = now
-				return max(limit/2, s.of.least)
-			}
-		case written && took < quickBatch && contended:
-			return min(limit+s.n, s.of.most)
-		}
-		return limit
-	})
+	s.l.Release(s.n, took, written)
 	s.unref()
 }

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 )
 
 // The limit of a key follows the time that batches take, and what exceeds it waits in line.
 func TestAdaptiveLimitsFollowTheDisk(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	limits := NewAdaptive(clk, 400, 100, 1600)
+	limits := NewAdaptive(semaphore.WindowConfig{Clock: clk, Start: 400, Least: 100, Most: 1600})
 	never := func() time.Duration { return time.Hour }
 	acquire := func(n int64) (Share, bool) {
 		t.Helper()

@@ -42,18 +42,7 @@ func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, sto
 
 // acquire is like Acquire, and also takes extra bytes, which may exceed the limit.
 func (l *Limit) acquire(ctx context.Context, n, extra int64, timeout time.Duration, stop <-chan struct{}) bool {
-	claim := l.Claim(n, extra)
-	if claim.Granted() {
-		return true
-	}
-
-	wait := l.Waits.Begin()
-	defer wait.End()
-
-	timedOut, stopTimer := clock.After(l.clk, timeout)
-	defer stopTimer()
-	clock.Select(l.clk, claim.Ready(), timedOut, ctx.Done(), stop)
-	return l.Withdraw(claim)
+	return l.Await(ctx, l.clk, l.Claim(n, extra), timeout, stop)
 }
 
 // MaxKeptName is above the length of any topic's name. Connections and fetch sessions do not cache a client-supplied

@@ -3,21 +3,24 @@ package produce
 import (
 	"crypto/rand"
 	"encoding/binary"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chronik-go/chronik/internal/base/semaphore"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 )
 
 // connectionForwardBytes is where the limits of Limits.Connections begin. They grow while batches are written quickly.
 const connectionForwardBytes = 2 << 20
 
-// Limits.LightStreams has an eighth of Config.ForwardBytes, and a connection may use a quarter of that.
+// Stream.Reserve has an eighth of Config.ForwardBytes, and a connection may use a quarter of that.
 const (
 	lightStreamDivisor     = 8
 	lightConnectionDivisor = 4 * lightStreamDivisor
@@ -29,8 +32,8 @@ type Config struct {
 	Timeout time.Duration
 	// LeaderWait is how long batches wait for the next leader of their partition.
 	LeaderWait time.Duration
-	// PartitionBytes bounds the bytes of batches in flight from this node's clients to one partition,
-	// and ForwardBytes those in flight to another node. Those have a reserve of an eighth.
+	// PartitionBytes bounds the bytes of batches that this node forwards to one partition,
+	// and ForwardBytes those that it forwards to one node. Those have a reserve of an eighth.
 	PartitionBytes, ForwardBytes int
 	// WaitingBytes bounds the total memory of the requests that wait in awaitQuota.
 	WaitingBytes int
@@ -46,21 +49,21 @@ type Config struct {
 type Limits struct {
 	// Connections bounds the bytes that each client connection has in flight to each other node.
 	Connections *capacity.Adaptive
-	InFlight    *capacity.Adaptive // the bytes of batches, by Raft group
-	Streams     *capacity.Adaptive // the bytes of forwarded batches, by destination node
-	// LightStreams is the reserve of Streams, for connections that forward few bytes.
-	LightStreams *capacity.Adaptive
-	Waiting      atomic.Int64        // the bytes of the requests that wait for a quota
-	Leaderless   proxy.LeaderChanges // while a change is recent, batches wait for the next leader
+	// InFlight bounds the bytes of forwarded batches by Raft group, so that a slow partition can't fill a stream. The
+	// batches of a partition that this node leads wait for its backlog instead.
+	InFlight   *capacity.Adaptive
+	Waiting    atomic.Int64        // the bytes of the requests that wait for a quota
+	Leaderless proxy.LeaderChanges // while a change is recent, batches wait for the next leader
 }
 
-// The limit of a partition's bytes in flight begins at startBytes, and never falls below minBytes
-// (capacity.Adaptive). Each batch counts as the size of its records plus batchOverhead.
-const (
-	startBytes    = 4 << 20
-	minBytes      = 1 << 20
-	batchOverhead = 512
-)
+// Stream bounds the bytes of the batches that are forwarded to one node.
+type Stream struct {
+	Bytes   *capacity.Limit
+	Reserve *capacity.Limit // for connections that forward few bytes
+}
+
+// batchOverhead is what a batch counts against the limits beyond the size of its records.
+const batchOverhead = 512
 
 // Engine handles the produced batches of a node. It is safe for concurrent use.
 type Engine struct {
@@ -75,6 +78,9 @@ type Engine struct {
 	incarnations proxy.Incarnations
 	forwarded    *proxy.Receiver
 	heldBack     heldBackProducers
+
+	streamsMu sync.Mutex
+	streams   map[int32]*Stream // by destination node
 }
 
 type metrics struct {
@@ -88,20 +94,22 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 		return prometheus.NewCounter(request.MetricOpts(name, help))
 	}
 
-	forwardBytes := int64(cfg.ForwardBytes)
-	lightBytes := forwardBytes / lightStreamDivisor
-	streamWaits := env.Waits.Queue(waits.ForwardedWrites)
-	partitionWaits := env.Waits.Queue(waits.PartitionWrites)
+	partitions := semaphore.WindowConfig{
+		Clock: env.Clock, Waits: env.Waits.Queue(waits.PartitionWrites),
+		Start: backlog.StartBytes, Least: backlog.LeastBytes, Most: int64(cfg.PartitionBytes),
+	}
+	connections := semaphore.WindowConfig{
+		Clock: env.Clock, Start: connectionForwardBytes, Least: connectionForwardBytes, Most: int64(cfg.ForwardBytes),
+	}
 	e := &Engine{
 		env:       env,
 		cfg:       cfg,
+		streams:   map[int32]*Stream{},
 		forwarded: proxy.NewReceiver(env.Clock),
 		Limits: Limits{
-			InFlight:     capacity.NewAdaptive(env.Clock, startBytes, minBytes, int64(cfg.PartitionBytes)).ReportTo(partitionWaits),
-			Connections:  capacity.NewAdaptive(env.Clock, connectionForwardBytes, connectionForwardBytes, forwardBytes),
-			Streams:      capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes).ReportTo(streamWaits),
-			LightStreams: capacity.NewAdaptive(env.Clock, lightBytes, lightBytes, lightBytes).ReportTo(streamWaits),
-			Leaderless:   proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
+			InFlight:    capacity.NewAdaptive(partitions),
+			Connections: capacity.NewAdaptive(connections),
+			Leaderless:  proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
 		},
 		metrics: metrics{
 			produced: counter("produced_bytes_total", "Bytes of record batches received from clients."),
@@ -119,6 +127,22 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 	rand.Read(seed[:]) // never fails
 	e.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
 	return e, nil
+}
+
+// Stream returns the limits of the stream to a node.
+func (e *Engine) Stream(node int32) *Stream {
+	e.streamsMu.Lock()
+	defer e.streamsMu.Unlock()
+
+	s := e.streams[node]
+	if s == nil {
+		limit := func(bytes int) *capacity.Limit {
+			return capacity.NewLimit(e.env.Clock, int64(bytes)).ReportTo(e.env.Waits.Queue(waits.ForwardedWrites))
+		}
+		s = &Stream{Bytes: limit(e.cfg.ForwardBytes), Reserve: limit(e.cfg.ForwardBytes / lightStreamDivisor)}
+		e.streams[node] = s
+	}
+	return s
 }
 
 // Close waits for the batches that other nodes have forwarded. Partitions must be closed after it.

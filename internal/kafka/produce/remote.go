@@ -59,29 +59,3 @@ func (c *produceCall) leaderToMoveTo(s *produceSlot) proxy.Leader {
 	}
 	return c.env.OtherLeader(c.img, c.rc.Mode, s.part.Group)
 }
-
-// prepareHold returns nil unless a batch goes through the bucket. It then gives the attempt's share of the partition's
-// capacity back until the batch is proposed, and returns the attempt that follows those changes.
-//
-// The batch has waited for that share, so a partition that is behind slows its producers down as usual. But the hold
-// neither fills the limit, nor counts as the partition's latency.
-func (c *produceCall) prepareHold(req *partition.WriteRequest, try attempt) *attempt {
-	if req.Delay != partition.ThroughBucket {
-		return nil
-	}
-	c.delayed.add(len(req.Records))
-
-	held := new(try)
-	held.inFlight.Release(0, false)
-	held.suspended = true
-
-	// The callback must not refer to c (see produceCall.unsealed).
-	engine := c.engine
-	raftGroup := c.slots[try.slot].part.Group
-	req.Proposed = func() {
-		held.inFlight = engine.Limits.InFlight.Add(raftGroup, held.bytes)
-		held.suspended = false
-		held.began = engine.env.Clock.Now()
-	}
-	return held
-}

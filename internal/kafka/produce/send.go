@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -22,23 +23,12 @@ const (
 	exceedCapacity                   // it is counted, and proceeds at once
 )
 
-// attempt is one try to write a batch, which holds capacity of its partition until it has an outcome.
+// attempt is one try to write a batch.
 type attempt struct {
 	slot        int
 	transaction *partition.Transaction
 	bytes       int64 // what the batch counts against each limit
-	inFlight    capacity.Share
-	suspended   bool // inFlight is released, because the batch waits for remote replication
 	holder      *waits.Holder
-	began       time.Time
-}
-
-// release gives the partition's capacity back. The arguments are those of capacity.Share.Release.
-func (a attempt) release(took time.Duration, written bool) {
-	if !a.suspended {
-		a.inFlight.Release(took, written)
-	}
-	a.holder.Add(waits.PartitionWrites, -a.bytes)
 }
 
 // send gives batch i to its partition, or to the ordered stream to the node that leads it.
@@ -65,24 +55,23 @@ func (c *produceCall) send(ctx context.Context, i int, admit admission) {
 		bytes += int64(len(transaction.ID)) // The batch keeps the id in memory.
 	}
 
-	inFlight, ok := c.acquire(ctx, c.engine.Limits.InFlight, s.part.Group, bytes, admit)
-	if !ok {
-		c.complete(i, noCapacity())
-		return
-	}
-
-	try := attempt{slot: i, transaction: transaction, bytes: bytes, inFlight: inFlight, holder: c.rc.Holder, began: c.env.Clock.Now()}
-	try.holder.Add(waits.PartitionWrites, bytes)
+	try := attempt{slot: i, transaction: transaction, bytes: bytes, holder: c.rc.Holder}
 	if ledHere {
-		c.sendLocal(local, try, c.delayOf(s, admit))
+		c.sendLocal(ctx, local, try, admit)
 	} else {
 		c.forward(ctx, try, admit)
 	}
 }
 
 // sendLocal gives a batch to a partition that this node leads.
-func (c *produceCall) sendLocal(local request.Partition, try attempt, delay partition.Delay) {
+func (c *produceCall) sendLocal(ctx context.Context, local request.Partition, try attempt, admit admission) {
 	s := &c.slots[try.slot]
+	ticket, ok := c.enter(ctx, local.Backlog(), try.bytes, admit)
+	if !ok {
+		c.complete(try.slot, noCapacity())
+		return
+	}
+	try.holder.Add(waits.PartitionWrites, try.bytes)
 
 	// The callback must not refer to c or s (see produceCall.unsealed).
 	engine := c.engine
@@ -99,21 +88,18 @@ func (c *produceCall) sendLocal(local request.Partition, try attempt, delay part
 	}
 
 	req := writeRequest(s.leader.Epoch, try.transaction, s.validation, s.records)
-	req.Delay = delay
-
-	held := c.prepareHold(&req, try)
+	req.Ticket = ticket
+	req.Delay = c.delayOf(s, admit)
+	if req.Delay == partition.ThroughBucket {
+		c.delayed.add(len(req.Records))
+	}
 
 	local.Write(req, func(r partition.ProduceResult) {
 		o := engine.outcomeOf(r, img, mode, raftGroup)
-		if o.BreaksRoute { // Break the route before Release lets the next batch proceed.
+		if o.BreaksRoute { // The partition lets the next batch proceed only after this call.
 			routes.Break(raftGroup, incarnation, !o.Resendable())
 		}
-
-		latest := try
-		if held != nil {
-			latest = *held
-		}
-		latest.release(engine.env.Clock.Now().Sub(latest.began), r.Err == nil)
+		try.holder.Add(waits.PartitionWrites, -try.bytes)
 
 		if call := unsealed.Load(); call != nil {
 			call.complete(try.slot, o)
@@ -124,9 +110,18 @@ func (c *produceCall) sendLocal(local request.Partition, try attempt, delay part
 // forward gives a batch to the ordered stream to its leader's node.
 func (c *produceCall) forward(ctx context.Context, try attempt, admit admission) {
 	s := &c.slots[try.slot]
+	inFlight, ok := c.acquire(ctx, c.engine.Limits.InFlight, s.part.Group, try.bytes, admit)
+	if !ok {
+		c.complete(try.slot, noCapacity())
+		return
+	}
+	began := c.env.Clock.Now()
+	try.holder.Add(waits.PartitionWrites, try.bytes)
+
 	stream, ok := c.acquireStream(ctx, s.leader.Node, try.bytes, admit)
 	if !ok {
-		try.release(c.env.Clock.Now().Sub(try.began), false)
+		inFlight.Release(c.env.Clock.Now().Sub(began), false)
+		try.holder.Add(waits.PartitionWrites, -try.bytes)
 		c.complete(try.slot, noCapacity())
 		return
 	}
@@ -153,12 +148,13 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 	raftGroup := s.part.Group
 
 	c.routes().Forward(env.Forwarder, s.leader.Node, batch, func(o proxy.Outcome) {
-		took := env.Clock.Now().Sub(try.began)
+		took := env.Clock.Now().Sub(began)
 		written := o.Err == nil
-		stream.release(took, written)
+		stream.release(try.bytes, took, written)
 		forwarding.Add(-try.bytes)
 		try.holder.Add(waits.ForwardedWrites, -try.bytes)
-		try.release(took, written)
+		inFlight.Release(took, written)
+		try.holder.Add(waits.PartitionWrites, -try.bytes)
 
 		// The other node names a leader without knowing that the client is in proxy mode.
 		if !written && (o.Leader == proxy.NoLeader || mode.ProxyMode) {
@@ -181,6 +177,17 @@ func writeRequest(epoch int32, t *partition.Transaction, v *partition.Validation
 	return req
 }
 
+// enter takes n bytes of a backlog's window. It returns false if the request has ended during the wait.
+func (c *produceCall) enter(ctx context.Context, b *backlog.Backlog, n int64, admit admission) (backlog.Ticket, bool) {
+	if admit == exceedCapacity {
+		return b.Reenter(n), true
+	}
+
+	began := c.rc.Quota.Begin()
+	defer c.rc.Quota.ExcludeWait(began)
+	return b.Enter(ctx, n, c.remaining)
+}
+
 // acquire takes n bytes of a limit. It returns false if the request has ended during the wait.
 func (c *produceCall) acquire(ctx context.Context, limit *capacity.Adaptive, key uint64, n int64, admit admission) (capacity.Share, bool) {
 	if admit == exceedCapacity {
@@ -193,10 +200,13 @@ func (c *produceCall) acquire(ctx context.Context, limit *capacity.Adaptive, key
 }
 
 // streamShare is what a forwarded batch holds of the stream to its leader, and of its connection's part of that stream.
-type streamShare struct{ stream, connection capacity.Share }
+type streamShare struct {
+	stream     *capacity.Limit
+	connection capacity.Share
+}
 
-func (s streamShare) release(took time.Duration, written bool) {
-	s.stream.Release(took, written)
+func (s streamShare) release(n int64, took time.Duration, written bool) {
+	s.stream.Release(n)
 	s.connection.Release(took, written)
 }
 
@@ -204,8 +214,7 @@ func (s streamShare) release(took time.Duration, written bool) {
 // whole backlog into the stream, ahead of all other clients. Behind a single endpoint forwarding is the normal path, and
 // a connection may use the whole stream.
 func (c *produceCall) acquireStream(ctx context.Context, node int32, n int64, admit admission) (s streamShare, ok bool) {
-	nodeKey := uint64(uint32(node))
-	connectionKey := c.conn.id<<32 | nodeKey
+	connectionKey := c.conn.id<<32 | uint64(uint32(node))
 
 	admitConnection := admit
 	if c.rc.Mode.ProxyMode {
@@ -216,17 +225,24 @@ func (c *produceCall) acquireStream(ctx context.Context, node int32, n int64, ad
 		return s, false
 	}
 
-	limit := c.engine.Limits.Streams
-	isLight := c.conn.forwarding.Load()+n <= int64(c.engine.cfg.ForwardBytes/lightConnectionDivisor)
-	if isLight { // It uses the reserve instead of queueing behind bulk loads.
-		s.stream, ok = limit.TryAcquire(nodeKey, n)
-		if ok {
-			return s, true
-		}
-		limit = c.engine.Limits.LightStreams
+	stream := c.engine.Stream(node)
+	s.stream = stream.Bytes
+	if s.stream.TryAcquire(n) {
+		return s, true
 	}
 
-	s.stream, ok = c.acquire(ctx, limit, nodeKey, n, admit)
+	isLight := c.conn.forwarding.Load()+n <= int64(c.engine.cfg.ForwardBytes/lightConnectionDivisor)
+	if isLight { // It uses the reserve instead of queueing behind bulk loads.
+		s.stream = stream.Reserve
+	}
+	if admit == exceedCapacity {
+		s.stream.Add(n)
+		return s, true
+	}
+
+	began := c.rc.Quota.Begin()
+	defer c.rc.Quota.ExcludeWait(began)
+	ok = s.stream.TryAcquire(n) || s.stream.Acquire(ctx, n, c.remaining(), nil)
 	if !ok {
 		s.connection.Release(0, false)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
@@ -26,6 +27,8 @@ type Partition interface {
 	// in the given Raft term or not at all. It does not block; done is called exactly once, from any goroutine, and must
 	// not block.
 	Write(req partition.WriteRequest, done func(partition.ProduceResult))
+	// Backlog returns the backlog for which a batch waits before its Write.
+	Backlog() *backlog.Backlog
 	// EndTransaction ends a producer's transaction. done is called once, from any goroutine, and
 	// must not block.
 	EndTransaction(term uint64, e partition.Ending, done func(offset int64, err error))

@@ -55,7 +55,7 @@ func (member) Status() multiraft.Status { return multiraft.Status{Term: leaderTe
 func newReader(t *testing.T) *Reader {
 	machine := state.New(state.Config{Totals: &state.Totals{}, Applied: func(integrity.Point) {}})
 	r := New(Config{
-		Machine: machine, Role: role.New(1, machine), Store: openStore(t),
+		Machine: machine, Role: role.New(1, machine, nil), Store: openStore(t),
 		Health: integrity.NewHealth(&integrity.Config{}), Cleaned: &integrity.Cleaned{},
 	})
 	r.role.Register(member{})

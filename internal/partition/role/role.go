@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/extent"
@@ -62,6 +63,7 @@ type Replica interface {
 type Role struct {
 	group   uint64
 	machine *state.Machine
+	backlog *backlog.Backlog
 
 	replica atomic.Pointer[Replica] // nil until Register
 	fault   atomic.Pointer[error]
@@ -69,7 +71,9 @@ type Role struct {
 }
 
 // New returns the role of a replica in a Raft group that is not registered yet.
-func New(group uint64, machine *state.Machine) *Role { return &Role{group: group, machine: machine} }
+func New(group uint64, machine *state.Machine, b *backlog.Backlog) *Role {
+	return &Role{group: group, machine: machine, backlog: b}
+}
 
 // Register sets the replica's member in the Raft group.
 func (r *Role) Register(replica Replica) { r.replica.Store(&replica) }
@@ -184,10 +188,19 @@ func (r *Role) Placed(index uint64) extent.Location {
 	return extent.Location{}
 }
 
-// Submit enqueues a proposal if this replica serves as the leader, and else ends it with an error.
-func (r *Role) Submit(p multiraft.Proposal) {
+// Submit is Enqueue if this replica serves as the leader, and else ends the proposal with an error.
+func (r *Role) Submit(p backlog.Proposal) {
 	replica, err := r.Leader()
 	if err != nil {
+		p.Done(err)
+		return
+	}
+	r.Enqueue(replica, p)
+}
+
+// Enqueue gives a marker, a command or a mirror's entry to replica, or ends it with an error if the backlog is full.
+func (r *Role) Enqueue(replica Replica, p backlog.Proposal) {
+	if err := r.backlog.AdmitCommand(p); err != nil {
 		p.Done(err)
 		return
 	}

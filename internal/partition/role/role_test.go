@@ -47,7 +47,7 @@ func TestRoles(t *testing.T) {
 	}
 
 	for _, c := range cases {
-		r := New(7, state.New(state.Config{}))
+		r := New(7, state.New(state.Config{}), nil)
 		for _, step := range c.steps {
 			step(r)
 		}
@@ -76,7 +76,7 @@ func TestCheckEpoch(t *testing.T) {
 	}
 
 	for _, c := range cases {
-		r := New(7, state.New(state.Config{}))
+		r := New(7, state.New(state.Config{}), nil)
 		r.Register(member{status: multiraft.Status{Term: 4, Leader: c.leader}})
 		if err := r.CheckEpoch(c.epoch); !errors.Is(err, c.want) {
 			t.Errorf("epoch %d with the leader %d in term 4: %v, want %v", c.epoch, c.leader, err, c.want)

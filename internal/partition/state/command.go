@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
@@ -135,6 +136,7 @@ const ToHighWatermark = -1
 
 // CommandProposal is a command on its way into the log.
 type CommandProposal struct {
+	backlog.Ticket
 	Kind    CommandKind
 	Arg     int64
 	Body    []byte
@@ -149,6 +151,7 @@ func (c *CommandProposal) Size() int { return commandSize + len(c.Body) }
 
 // Done implements multiraft.Proposal.
 func (c *CommandProposal) Done(err error) {
+	c.Release(err == nil)
 	if c.Respond != nil {
 		c.Respond(err)
 	}

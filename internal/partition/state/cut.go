@@ -118,7 +118,7 @@ func (c *cutState) delayTrim(pr *CommandProposal, start int64) error {
 		return fmt.Errorf("%w: deletions of records wait for a backup", multiraft.ErrOverloaded)
 	}
 
-	// A proposal of retention has no caller, and is dropped: the next check uses the configs of its time.
+	// A proposal of retention has no caller, and is not kept: the next check uses the configs of its time.
 	if pr.Respond != nil {
 		pr.Arg = start
 		c.trims = append(c.trims, pr)

@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/producers"
-	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -125,12 +125,13 @@ func NewMirrorWrite(at *Position) *MirrorWrite {
 }
 
 // Proposal returns the proposal for the write's entry with a number, from 0. done must have room for its outcome.
-func (w *MirrorWrite) Proposal(number int, data []byte, done chan<- error) multiraft.Proposal {
-	return &mirrorProposal{w, number, data, done}
+func (w *MirrorWrite) Proposal(number int, data []byte, done chan<- error) backlog.Proposal {
+	return &mirrorProposal{MirrorWrite: w, number: number, data: data, done: done}
 }
 
 // mirrorProposal is an entry of a MirrorWrite.
 type mirrorProposal struct {
+	backlog.Ticket
 	*MirrorWrite
 	number int
 	data   []byte
@@ -141,7 +142,10 @@ type mirrorProposal struct {
 func (pr *mirrorProposal) Size() int { return len(pr.data) }
 
 // Done implements multiraft.Proposal.
-func (pr *mirrorProposal) Done(err error) { pr.done <- err }
+func (pr *mirrorProposal) Done(err error) {
+	pr.Release(err == nil)
+	pr.done <- err
+}
 
 // takeMirror is take for an entry of a MirrorWrite.
 func (m *Machine) takeMirror(pr *mirrorProposal, d *draft) {

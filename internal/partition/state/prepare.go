@@ -98,9 +98,10 @@ func (m *Machine) takeCommand(pr *CommandProposal, d *draft) {
 	waitsForBackup := c.Kind == CommandLogStart && m.cut.hold != 0 && !pr.Urgent
 	if waitsForBackup {
 		err = m.cut.delayTrim(pr, c.Arg)
-		if err == nil {
+		if postponed := err == nil && pr.Respond != nil; postponed {
 			return
 		}
+		c = Command{}
 	}
 
 	if err != nil || c.Kind == CommandNone {

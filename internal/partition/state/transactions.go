@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/partition/backlog"
 	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -59,6 +60,7 @@ type Ending struct {
 
 // MarkerProposal is a marker on its way into the log.
 type MarkerProposal struct {
+	backlog.Ticket
 	Ending
 	Term uint64 // the only term in which it may be proposed, or AnyTerm
 	// Respond is called with the marker's offset, which is -1 if there is an error or nothing had to be written.
@@ -76,6 +78,7 @@ func (e *MarkerProposal) Size() int { return markerBytes }
 
 // Done implements multiraft.Proposal.
 func (e *MarkerProposal) Done(err error) {
+	e.Release(err == nil)
 	if err != nil || !e.written {
 		e.Respond(noOffset, err)
 		return

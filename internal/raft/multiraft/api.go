@@ -95,9 +95,6 @@ type Delaying interface {
 	ReleaseDelayed() (released bool)
 }
 
-// AdmittedProposal is a Proposal that Config.MaxQueuedBytes may not apply to.
-type AdmittedProposal = proposals.AdmittedProposal
-
 // Peer is a replica on another node.
 type Peer = roster.Peer
 
@@ -115,7 +112,7 @@ var (
 	ErrNotLeader = proposals.ErrNotLeader
 	// ErrUnknownOutcome means that it is not known whether the proposal is in the log.
 	ErrUnknownOutcome = proposals.ErrUnknownOutcome
-	// ErrOverloaded means that too many proposals are queued, and that this one is not in the log.
+	// ErrOverloaded is for callers that bound their proposals. It means that the rejected one is not in the log.
 	ErrOverloaded = errors.New("too many bytes in flight")
 	// ErrStopped means that the replica or the node is stopping, and that the proposal is not in
 	// the log.

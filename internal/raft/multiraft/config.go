@@ -38,9 +38,6 @@ type Config struct {
 	MaxUnappliedBytes int64
 	// MaxWindowBytes bounds the window of each shard's admission control. Default 64 MiB.
 	MaxWindowBytes int64
-	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not
-	// in an entry yet. A proposal beyond it ends with ErrOverloaded. Default 128 MiB.
-	MaxQueuedBytes int64
 	// MaxInflightBytes bounds the unacknowledged appends to one follower of one Raft group. Default
 	// 16 MiB.
 	MaxInflightBytes uint64
@@ -93,7 +90,6 @@ func (c *Config) setDefaults() error {
 	defaults.Set(&c.HeartbeatTicks, 2)
 	defaults.Set(&c.MaxEntryBytes, 1<<20)
 	defaults.Set(&c.MaxUnappliedBytes, 32<<20)
-	defaults.Set(&c.MaxQueuedBytes, 128<<20)
 	defaults.Set(&c.MaxInflightBytes, 16<<20)
 	defaults.Set(&c.MaxAppendBacklog, 128<<20)
 	defaults.Set(&c.HangLimit, 5*time.Second)

@@ -25,6 +25,8 @@ import (
 // Enqueue offers a proposal. It never blocks. p.Done is called with the outcome, which is nil once the proposal is
 // committed and applied here. An error matching ErrNotLeader means that it is certainly not in the log, and names the
 // leader if it is known. ErrUnknownOutcome means that it may be in the log.
+//
+// The queue has no limit, so the caller must bound its proposals that have no outcome yet.
 func (r *Replica) Enqueue(p Proposal) {
 	v := r.view.Load()
 	switch {
@@ -36,12 +38,7 @@ func (r *Replica) Enqueue(p Proposal) {
 		return
 	}
 
-	reserved := r.queue.Reserve(p, r.svc.cfg.MaxQueuedBytes)
-	if !reserved {
-		p.Done(ErrOverloaded)
-		return
-	}
-
+	r.queue.Reserve(p)
 	r.shard.post(event{replica: r, kind: evPropose, proposal: p})
 }
 

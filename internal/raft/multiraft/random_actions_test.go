@@ -168,7 +168,7 @@ func (m *mayhem) settled(id int32, boot int, v string, err error) {
 			m.t.Errorf("%s was acknowledged, but it is not applied", v)
 		}
 		m.acked = max(m.acked, index)
-	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrStopped), errors.Is(err, ErrOverloaded):
+	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrStopped):
 		m.tally.lost++
 		m.gone[v] = true
 		if m.at[v] != 0 {

@@ -49,16 +49,16 @@ type Replica struct {
 	waiters proposals.Waiters // the driver adds them, and the applier answers them
 
 	// These parts belong to the driver. The handle has only their methods that any goroutine may call.
-	queue      queueLimit
+	queue      queueBytes
 	confs      publishedConf
 	journal    interface{ Commit() uint64 }
 	succession interface{ Transferring() bool }
 	caching    interface{ NeedsAllVotes() bool }
 }
 
-// queueLimit counts the bytes of the proposals that are in no entry yet (proposals.Queue).
-type queueLimit interface {
-	Reserve(p Proposal, limit int64) bool
+// queueBytes counts the bytes of the proposals that are in no entry yet (proposals.Queue).
+type queueBytes interface {
+	Reserve(p Proposal)
 	Release(p Proposal)
 }
 

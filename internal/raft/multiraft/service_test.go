@@ -264,17 +264,6 @@ func TestUnappliedLimitKeepsTheQueueInOrder(t *testing.T) {
 	c.expect(want...)
 }
 
-func TestQueueIsCapped(t *testing.T) {
-	c := newCluster(t, 3, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxQueuedBytes = 10 } })
-	l := c.leader()
-	a, b := c.propose(l, "12345678"), c.propose(l, "12345678")
-	if a.done || !b.done || !errors.Is(b.err, ErrOverloaded) {
-		t.Fatalf("a %+v b %+v", a, b)
-	}
-	c.expect("12345678")
-	c.mustPropose(l, "12345678") // the queue is below its limit again
-}
-
 // Rule 4: messages never create replicas, and those for another replica id are dropped.
 func TestMessagesForOthersAreDropped(t *testing.T) {
 	c := newCluster(t, 3)

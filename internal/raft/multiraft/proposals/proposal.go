@@ -21,12 +21,6 @@ type Proposal interface {
 	Done(err error)
 }
 
-// AdmittedProposal is a Proposal that may have passed a limit of its caller's long ago.
-type AdmittedProposal interface {
-	// Admitted says that the queue's limit must not reject the proposal.
-	Admitted() bool
-}
-
 var (
 	// ErrNotLeader means that this replica does not lead, and that the proposal is not in the log.
 	ErrNotLeader = errors.New("not the leader")

@@ -54,24 +54,8 @@ type proposedChange struct {
 // errChangeDropped is the answer to a membership change that raft did not take.
 var errChangeDropped = errors.New("another membership change is under way")
 
-// Reserve counts a proposal's bytes, or returns false if the queue would exceed limit. An empty queue takes a proposal
-// of any size, which could otherwise never succeed. Either Add or Release must follow a reservation.
-func (q *Queue) Reserve(p Proposal, limit int64) bool {
-	size := int64(p.Size())
-	queued := q.bytes.Add(size)
-
-	othersQueued := queued > size
-	if othersQueued && queued > limit && !isAdmitted(p) {
-		q.bytes.Add(-size)
-		return false
-	}
-	return true
-}
-
-func isAdmitted(p Proposal) bool {
-	a, ok := p.(AdmittedProposal)
-	return ok && a.Admitted()
-}
+// Reserve counts a proposal's bytes. Either Add or Release must follow.
+func (q *Queue) Reserve(p Proposal) { q.bytes.Add(int64(p.Size())) }
 
 // Release undoes Reserve.
 func (q *Queue) Release(p Proposal) { q.bytes.Add(-int64(p.Size())) }

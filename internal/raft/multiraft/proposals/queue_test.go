@@ -2,7 +2,6 @@ package proposals
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"testing"
 
@@ -16,13 +15,11 @@ var (
 
 // request is a request of any kind that records its answers.
 type request struct {
-	size     int
-	admitted bool
-	answers  []error
+	size    int
+	answers []error
 }
 
 func (r *request) Size() int      { return r.size }
-func (r *request) Admitted() bool { return r.admitted }
 func (r *request) Done(err error) { r.answers = append(r.answers, err) }
 
 func (r *request) outcome() error {
@@ -36,37 +33,12 @@ func (r *request) outcome() error {
 }
 
 func enqueue(q *Queue, r *request) {
-	q.Reserve(r, math.MaxInt64)
+	q.Reserve(r)
 	q.Add(r)
 }
 
 func entry(index uint64, kind raftpb.EntryType, data string) *raftpb.Entry {
 	return &raftpb.Entry{Index: &index, Term: new(uint64(2)), Type: &kind, Data: []byte(data)}
-}
-
-func TestWhichProposalsFitTheLimit(t *testing.T) {
-	for name, c := range map[string]struct {
-		queued int
-		next   request
-		want   bool
-	}{
-		"up to the limit":        {60, request{size: 40}, true},
-		"beyond the limit":       {60, request{size: 41}, false},
-		"into an empty queue":    {0, request{size: 500}, true},
-		"admitted by its caller": {60, request{size: 41, admitted: true}, true},
-	} {
-		var q Queue
-		enqueue(&q, &request{size: c.queued})
-
-		reserved := q.Reserve(&c.next, 100)
-		if reserved {
-			q.Release(&c.next)
-		}
-
-		if reserved != c.want || q.Bytes() != int64(c.queued) {
-			t.Errorf("%s: reserved is %v, and %d bytes remain", name, reserved, q.Bytes())
-		}
-	}
 }
 
 func TestProposalsOfADroppedEntryStayAtTheHead(t *testing.T) {
