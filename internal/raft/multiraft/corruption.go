@@ -4,41 +4,34 @@ package multiraft
 // the replica ineligible for a while. A corrupt log also puts it in quarantine, which ends with fencing. The zero value
 // is a sound replica.
 //
-// Invariant: takeDue reports a quarantine once. Only that ends it.
+// Invariant: a replica whose log is corrupt never becomes eligible again.
 type corruption struct {
-	unfit    bool          // the replica should not lead
+	records  bool          // the state machine has reported corrupt records
 	damage   *DamagedError // the reason for the quarantine; nil if there is none
 	deadline uint64        // the tick at which the quarantine ends at the latest
 }
 
 // ineligible says whether the replica should not lead, because its records or its log are corrupt.
-func (c *corruption) ineligible() bool { return c.unfit }
+func (c *corruption) ineligible() bool { return c.records || c.damage != nil }
 
-// setIneligible sets whether the replica should not lead.
+// setIneligible sets whether the records are corrupt, and reports whether that has changed the result of ineligible.
 func (c *corruption) setIneligible(ineligible bool) (changed bool) {
-	changed = c.unfit != ineligible
-	c.unfit = ineligible
-	return changed
+	before := c.ineligible()
+	c.records = ineligible
+	return c.ineligible() != before
 }
 
 // quarantine makes the replica ineligible, and gives it until the tick deadline to transfer its leadership.
 func (c *corruption) quarantine(damage *DamagedError, deadline uint64) {
-	c.unfit = true
 	c.damage = damage
 	c.deadline = deadline
 }
 
-// quarantined says whether the replica is yet to be fenced.
-func (c *corruption) quarantined() bool { return c.damage != nil }
-
-// takeDue ends the quarantine once the replica does not lead, or once its time is up. It returns the damage for which
-// the replica must be fenced now, or nil.
-func (c *corruption) takeDue(leads bool, now uint64) *DamagedError {
+// due returns the damage for which the replica must be fenced now, or nil. That is once it does not lead, or once the
+// time of its quarantine is up.
+func (c *corruption) due(leads bool, now uint64) *DamagedError {
 	if leads && now < c.deadline {
 		return nil
 	}
-
-	damage := c.damage
-	c.damage = nil
-	return damage
+	return c.damage
 }

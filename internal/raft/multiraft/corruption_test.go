@@ -26,15 +26,9 @@ func TestQuarantineEndsWithTheLeadershipOrAtItsDeadline(t *testing.T) {
 				c.quarantine(tc.damage, deadline)
 			}
 
-			got := c.takeDue(tc.leads, tc.now)
+			got := c.due(tc.leads, tc.now)
 			if due := got == damage; due != tc.due {
-				t.Errorf("takeDue returned %v, want due: %v", got, tc.due)
-			}
-			if again := c.takeDue(tc.leads, tc.now); again != nil {
-				t.Errorf("a second call returned %v", again)
-			}
-			if want := corrupt && !tc.due; c.quarantined() != want {
-				t.Errorf("quarantined: %v, want %v", c.quarantined(), want)
+				t.Errorf("due returned %v, want due: %v", got, tc.due)
 			}
 			if c.ineligible() != corrupt {
 				t.Errorf("ineligible: %v, want %v", c.ineligible(), corrupt)
@@ -54,7 +48,7 @@ func TestSettingEligibilityReportsChangesAndKeepsAQuarantine(t *testing.T) {
 		{name: "stays corrupt", before: true, wanted: true},
 		{name: "is repaired", before: true, changed: true},
 		{name: "becomes corrupt in quarantine", quarantined: true, wanted: true},
-		{name: "is repaired in quarantine", quarantined: true, before: true, changed: true},
+		{name: "is repaired in quarantine", quarantined: true, before: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var c corruption
@@ -64,7 +58,7 @@ func TestSettingEligibilityReportsChangesAndKeepsAQuarantine(t *testing.T) {
 			}
 
 			changed := c.setIneligible(tc.wanted)
-			if changed != tc.changed || c.ineligible() != tc.wanted || c.quarantined() != tc.quarantined {
+			if changed != tc.changed || c.ineligible() != (tc.wanted || tc.quarantined) {
 				t.Errorf("changed: %v, state: %+v", changed, c)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // A leader whose records are damaged hands over to a fit follower. No unfit replica campaigns, not
@@ -210,6 +211,37 @@ func TestANewLeaderKnowsOfDamageAsSoonAsItServes(t *testing.T) {
 	c.settle()
 	if len(damaged) != 1 || damaged[0] != bad {
 		t.Errorf("the leader knows of damage on %v, want node %d", damaged, bad)
+	}
+}
+
+// The repair of the records may end while the log is corrupt. If the leader then counted as sound, a membership change
+// could rely on a replica that is about to be fenced.
+func TestRepairedRecordsDoNotEndAQuarantine(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	c.mustPropose(l, "a")
+	for _, id := range c.others(l) {
+		c.nodes[id].svc.SetIneligible(true) // So the leader has nobody to hand over to.
+	}
+	c.tick(2 * leadership.ReportTicks)
+
+	c.replica(l).SetIneligible(true)
+	c.nodes[l].svc.Quarantine(testGroup, wal.Damage{Reason: "planted"})
+	c.replica(l).SetIneligible(false)
+	c.settle()
+
+	damaged := false
+	c.replica(l).Configuration(func(conf Configuration, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+		for _, p := range conf.Progress {
+			damaged = damaged || p.Node == l && p.Damaged
+		}
+	})
+	c.settle()
+	if !damaged {
+		t.Error("the leader reports itself as sound")
 	}
 }
 

@@ -117,7 +117,7 @@ func (s *Service) Quarantine(log uint64, damage wal.Damage) (ok bool) {
 
 // quarantineTick fences a replica whose quarantine ends.
 func (d *driver) quarantineTick() {
-	if damage := d.corruption.takeDue(d.view.isLeader, d.tickCount); damage != nil {
+	if damage := d.corruption.due(d.view.isLeader, d.tickCount); damage != nil {
 		d.replica.fence(fmt.Errorf("found while running: %w", damage))
 	}
 }

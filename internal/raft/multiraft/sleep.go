@@ -52,7 +52,7 @@ func (d *driver) fallAsleep() {
 func (d *driver) busy() bool {
 	hasRequests := d.queue.Busy() || d.reads.Busy() || d.journal.HasCheckpoints()
 	catchesUp := d.catchUp.Busy() || d.followers.AwaitsSnapshot()
-	unfit := d.corruption.quarantined() || d.health() != leadership.Eligible
+	unfit := d.health() != leadership.Eligible
 	return hasRequests || catchesUp || unfit || d.lead.NeedsTicks(d.tickCount) || d.rn.HasReady()
 }
 
