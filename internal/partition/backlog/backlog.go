@@ -26,7 +26,7 @@ const (
 )
 
 // The last eighth of the node's budget is reserved for light backlogs: those of up to lightBytes, or of one proposal.
-// So stalled partitions can't take all of it.
+// So a few stalled partitions can't take all of it. With the default budget, 64 further ones with 1 MiB each can.
 const (
 	reserveDivisor = 8
 	lightBytes     = 256 << 10
