@@ -3,6 +3,8 @@ package partition
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -126,6 +128,28 @@ func TestEveryProposalReleasesItsBacklog(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestARejectionNamesTheLimitAndThePartition(t *testing.T) {
+	size := int64(len(makeBatch(t, batchSpec{records: 40})))
+	for limit, bytes := range map[string]struct{ partition, node int64 }{
+		"the partition's limit": {size, 100 * size},
+		"the node's budget":     {100 * size, size},
+	} {
+		c := newCluster(t, 1, func(c *cluster) { c.limits.PartitionBytes, c.limits.NodeBytes = bytes.partition, bytes.node })
+		c.elect(0, false)
+		c.send(batchSpec{records: 40})
+		rejected := c.send(batchSpec{records: 40})
+		rejected.want(t, 0, multiraft.ErrOverloaded)
+
+		p := c.leader.p
+		for _, want := range []string{limit, "uncommitted and timed-out writes", fmt.Sprintf("%s-%d", p.topic, p.index)} {
+			if !strings.Contains(rejected.res.Err.Error(), want) {
+				t.Errorf("%q lacks %q", rejected.res.Err, want)
+			}
+		}
+		c.flow()
 	}
 }
 

@@ -150,7 +150,7 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 		class = backlog.Coordinator
 	}
 	if err := p.backlog.Admit(&req.Ticket, class, int64(len(batch))); err != nil {
-		return err
+		return fmt.Errorf("%w (%s-%d)", err, p.topic, p.index)
 	}
 
 	pr := &produceProposal{

@@ -78,7 +78,8 @@ var descriptions = [Count]Description{
 	Decompression: {"decompression", "decompression memory",
 		"Lower that client's compression level. " + moreMemory},
 	PartitionWrites: {"partition_writes", "write capacity in a partition",
-		"Check the latency of the disks, spread the records over more partitions, or set a quota for that client."},
+		"Look for nodes that are down or slow, and check the latency of the disks. " +
+			"If all are healthy, spread the records over more partitions, or set a quota for that client."},
 	DelayedWrites: {"delayed_writes", "memory for writes that wait for remote replication",
 		"Check the latency of the disks, or set a quota for that client. " + moreMemory},
 	ForwardedWrites:        {"forwarded_writes", "capacity for forwarded writes", useLeaders},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -50,7 +51,11 @@ func (e *Engine) produceForwarded(batch *proxy.Batch, followsFailure bool, done 
 	}
 
 	p.Write(writeRequest(batch.Epoch, batch.Transaction, batch.Validation, batch.Records), func(r partition.ProduceResult) {
-		done(e.outcomeOf(r, img, request.ListenerConfig{}, batch.RaftGroup))
+		o := e.outcomeOf(r, img, request.ListenerConfig{}, batch.RaftGroup)
+		if o.Overloaded { // Each attempt counts, because only the sender knows which ones are resends.
+			e.env.Waits.Queue(waits.PartitionWrites).Reject()
+		}
+		done(o)
 	})
 }
 

@@ -41,10 +41,8 @@ func (e *Engine) outcomeOf(r partition.ProduceResult, img *metadata.Image, mode 
 	o.Message = r.Err.Error()
 	o.LogStart = r.LogStart
 	o.BreaksRoute = breaksRoute(r.Err)
+	o.Overloaded = errors.Is(r.Err, multiraft.ErrOverloaded)
 
-	if errors.Is(r.Err, multiraft.ErrOverloaded) {
-		e.env.Waits.Queue(waits.PartitionWrites).Reject()
-	}
 	if invalid, ok := errors.AsType[*partition.RecordErrors](r.Err); ok {
 		o.Records = invalid.Records
 		if o.Err == kerr.InvalidTimestamp { // The text is Kafka's. The records' messages have the details.
@@ -105,16 +103,12 @@ func (c *produceCall) complete(i int, o proxy.Outcome) {
 // finish is the second stage of a request. It waits for the outcomes, resends batches where it may, and builds the
 // response.
 func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
-	for round := 0; ; round++ {
-		c.await(ctx)
-		resent := c.resend(ctx, round)
-		if !resent {
-			break
-		}
-	}
-
+	c.awaitAndResend(ctx)
 	c.seal()
 	c.leaveRoutes()
+	if c.overloaded() {
+		c.env.Waits.Queue(waits.PartitionWrites).Reject()
+	}
 
 	if c.req.Acks != acksNone {
 		if c.delayed.count > 0 {
@@ -130,6 +124,37 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 		}
 	}
 	return nil, nil
+}
+
+// awaitAndResend returns when no batch is left to wait for or to resend. The client sees the resends to an overloaded
+// partition only as a delay, so they count as one wait, and not as rejections.
+func (c *produceCall) awaitAndResend(ctx context.Context) {
+	var wait *waits.Wait
+	for round := 0; ; round++ {
+		c.await(ctx)
+		if wait == nil && c.overloaded() {
+			wait = c.env.Waits.Queue(waits.PartitionWrites).Begin()
+		}
+
+		resent := c.resend(ctx, round)
+		if !resent {
+			break
+		}
+	}
+	wait.End()
+}
+
+// overloaded reports whether the latest outcome of any batch is that its partition had no capacity.
+func (c *produceCall) overloaded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	for i := range c.slots {
+		if c.slots[i].outcome.Overloaded {
+			return true
+		}
+	}
+	return false
 }
 
 // seal freezes the outcomes. A batch that has none by now may be written later, or never.

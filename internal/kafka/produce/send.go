@@ -68,7 +68,7 @@ func (c *produceCall) sendLocal(ctx context.Context, local request.Partition, tr
 	s := &c.slots[try.slot]
 	ticket, ok := c.enter(ctx, local.Backlog(), try.bytes, admit)
 	if !ok {
-		c.complete(try.slot, noCapacity())
+		c.complete(try.slot, windowFull())
 		return
 	}
 	try.holder.Add(waits.PartitionWrites, try.bytes)
@@ -112,7 +112,7 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 	s := &c.slots[try.slot]
 	inFlight, ok := c.acquire(ctx, c.engine.Limits.InFlight, s.part.Group, try.bytes, admit)
 	if !ok {
-		c.complete(try.slot, noCapacity())
+		c.complete(try.slot, windowFull())
 		return
 	}
 	began := c.env.Clock.Now()
@@ -253,4 +253,11 @@ func (c *produceCall) acquireStream(ctx context.Context, node int32, n int64, ad
 func noCapacity() proxy.Outcome {
 	const message = "not written within the timeout: the partition gets records faster than it can write them"
 	return proxy.RouteFailure(kerr.RequestTimedOut, message)
+}
+
+// windowFull is noCapacity for a batch that waited for its partition's window.
+func windowFull() proxy.Outcome {
+	o := noCapacity()
+	o.Overloaded = true
+	return o
 }

@@ -23,6 +23,8 @@ type Outcome struct {
 	// Final says that the client must learn of the failure, so that the batch is not sent again from here. This field
 	// is not sent to other nodes.
 	Final bool
+	// Overloaded says that the partition had no capacity for the batch. This field is not sent to other nodes.
+	Overloaded bool
 }
 
 // Refused returns the outcome of a batch that was not written.

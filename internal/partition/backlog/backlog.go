@@ -32,7 +32,13 @@ const (
 	lightBytes     = 256 << 10
 )
 
-var errFull = fmt.Errorf("%w: the partition's backlog is full", multiraft.ErrOverloaded)
+// Clients see these errors, so they use the manual's words.
+var (
+	errPartitionFull = fmt.Errorf("%w: the partition's limit for uncommitted and timed-out writes is reached",
+		multiraft.ErrOverloaded)
+	errNodeFull = fmt.Errorf("%w: the node's budget for uncommitted and timed-out writes is exhausted",
+		multiraft.ErrOverloaded)
+)
 
 // Class says whose proposal it is. Each class has its own cap, so that a bulk load keeps no transaction from ending.
 type Class uint8
@@ -121,11 +127,13 @@ func (b *Backlog) Admit(t *Ticket, class Class, n int64) error {
 		nodeLimit -= nodeLimit / reserveDivisor
 	}
 
-	partitionFull := own > max(b.budget.PartitionBytes, n)
-	nodeFull := all > max(nodeLimit, n) && !(light && class == Coordinator)
-	if partitionFull || nodeFull {
+	if own > max(b.budget.PartitionBytes, n) {
 		b.add(class, -n)
-		return errFull
+		return errPartitionFull
+	}
+	if all > max(nodeLimit, n) && !(light && class == Coordinator) {
+		b.add(class, -n)
+		return errNodeFull
 	}
 
 	t.backlog = b
