@@ -41,10 +41,10 @@ type groupMember struct {
 // ownedPartition is a partition that a member consumes.
 type ownedPartition struct {
 	*consumer
-	committed  int64
-	positioned bool // the committed offset has been fetched
-	none       bool // no offset was committed
-	again      bool // commit it again: an earlier commit was written late and may have replaced it
+	committed  int64 // -1 while the last commit is not acknowledged
+	positioned bool  // the committed offset has been fetched
+	none       bool  // no offset was committed
+	again      bool  // commit it again: an earlier commit was written late and may have replaced it
 }
 
 // State implements Member.
@@ -488,6 +488,7 @@ func (m *groupMember) commit() (*kerr.Error, error) {
 			continue
 		}
 		o.again = false
+		o.committed = -1 // If this commit fails, the next call repeats it.
 		op := m.g.BeginOp(o.part, o.at, m.generation, false)
 		op.Late, op.Member = m.isLate, m.id
 		ops, owned = append(ops, op), append(owned, o)
