@@ -6,9 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -21,14 +25,27 @@ func TestARestoreAcceptsNoRecordBeforeItHasLoweredTheOffsets(t *testing.T) {
 	s.must(err)
 	s.backUp("b")
 
+	// The restore cannot lower the offsets while the bucket lacks them.
 	c := s.heir("b")
+	offsetsTopic := s.w.Nodes[0].Image().Topics.At(group.Topic)
+	withheld := s.keys(objformat.FolderOf(offsetsTopic.ID, 0).Key(objformat.Records))
+	for _, key := range withheld {
+		s.must(c.Config.Store.Delete(t.Context(), key))
+	}
+
 	n := c.Nodes[0]
-	if !c.Run(time.Minute, func() bool { return n.Up() && n.Process.Registered }) {
+	imported := func() bool {
+		if !n.Up() || !n.Process.Registered {
+			return false
+		}
+		p, open := n.Process.Core.Partitions().Lookup("t", 0)
+		return open && p.Leading() != 0 && p.HighWatermark() > 0
+	}
+	if !c.Run(time.Minute, imported) {
 		t.Fatal(c.Failed, c.Describe())
 	}
 
 	var result string
-	var early bool
 	acknowledged := func() bool { return strings.HasPrefix(result, "offset") }
 	load := clients.NewLoad(checks.NewModel(c, s.w.set.checks()), clients.Workload{Patience: clients.RequestTimeout})
 	load.NewClient(func(producer *clients.Client) {
@@ -38,14 +55,24 @@ func TestARestoreAcceptsNoRecordBeforeItHasLoweredTheOffsets(t *testing.T) {
 				b := record.NewBuilder()
 				b.Add(c.Clock.Now().UnixMilli(), nil, []byte("new"))
 				result = write(k, "t", b)
-				early = n.Image().Recovering("t", 0)
 				k.Close()
 			}
 		}
 	})
 
+	c.Run(time.Minute, func() bool { return result != "" })
+	if !n.Image().Recovering("t", 0) {
+		t.Fatal("the restore has ended without the committed offsets")
+	}
+	if result != kerr.NotLeaderForPartition.Message {
+		t.Fatalf("a write during the restore ends with %q", result)
+	}
+
+	for _, key := range withheld {
+		s.must(c.Config.Store.Put(t.Context(), key, s.store.Objects[key]))
+	}
 	c.Run(time.Minute, acknowledged)
-	if result != fmt.Sprint("offset ", 5+2*metadata.RestoreGap) || early {
-		t.Errorf("the write ends with %q; during the restore: %t", result, early)
+	if result != fmt.Sprint("offset ", 5+2*metadata.RestoreGap) {
+		t.Errorf("a write after the restore ends with %q", result)
 	}
 }
