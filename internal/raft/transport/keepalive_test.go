@@ -121,7 +121,7 @@ func (v vanishing) Write(b []byte) (int, error) {
 }
 
 // This is the other end of a half-open connection. A node whose peer has lost its power notices by
-// its own probes.
+// its own probes. A call in progress outlives the session, so only gRPC's keepalive ends it before its timeout.
 func TestAPeerThatVanishesIsNoticed(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()
@@ -145,6 +145,12 @@ func TestAPeerThatVanishesIsNoticed(t *testing.T) {
 	}
 	a.awaitUp(2)
 	gone.Store(true)
+
+	_, err := a.cl.Call(t.Context(), 2, 1, nil)
+	if err == nil || errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("a call ends with %v, want the failure of its connection", err)
+	}
+
 	poll.Until(t, bound, "the peer is known to be down", func() bool { return !a.cl.Connected(2) })
 	// On a busy machine the peer may have been reported as down and up again before.
 	poll.Until(t, bound, "raft hears of it", func() bool { return strings.HasSuffix(a.rec.history(), "up 2, down 2") })
