@@ -24,6 +24,7 @@ const (
 
 	replicaBudget
 	pendingWriteBudget
+	WriteBufferBudget
 	RemoteReplicationBudget
 	dormantGroupBudget
 	TransactionalIDBudget
@@ -136,6 +137,9 @@ var budgetRules = [budgetCount]budgetRule{
 	replicaBudget: {name: "partition replicas", divisor: 2, overcommitted: true},
 	pendingWriteBudget: {name: "uncommitted and timed-out writes", buffer: true,
 		divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
+	// It does not grow, because its records must fit into a part of the write-ahead log too.
+	WriteBufferBudget: {name: "records of quiet partitions until their write", buffer: true,
+		divisor: 20, smallDivisor: 32, usual: 192 << 20, overcommitted: true},
 	RemoteReplicationBudget: {name: "remote replication", used: hasRemoteReplication, buffer: true,
 		divisor: 4, usual: 256 << 20, grows: true, overcommitted: true},
 	// It follows GroupBudget (Node.Budget).

@@ -111,6 +111,7 @@ func serve(cfg *config.Node, container *kafkaenv.Container, newConsole NewConsol
 		fmt.Fprintf(stderr, "chronik-server: %v\n", err)
 		return 1
 	}
+	garbage.running.Store(n)
 	log.Info("starting", "version", version.This().Version)
 
 	super := findSupervisor(log)

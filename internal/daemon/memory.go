@@ -5,6 +5,7 @@ package daemon
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"io/fs"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/node"
 )
 
 // collector tells the garbage collector how much memory the node should use, so that it collects
@@ -24,6 +26,9 @@ import (
 type collector struct {
 	cfg  *config.Node
 	held atomic.Int64 // the memory that compaction's keys and idempotent producers take at the moment
+
+	running atomic.Pointer[node.Node] // nil until it is open
+	percent int                       // the last one that pace has set; 0 if there was none
 }
 
 // hold stores a new value of held, and adjusts the runtime's memory limit.
@@ -36,9 +41,34 @@ func (c *collector) adjust() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
+	debug.SetMemoryLimit(c.cfg.MemoryGoal(c.held.Load(), liveHeap()))
+}
+
+func liveHeap() int64 {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetMemoryLimit(c.cfg.MemoryGoal(c.held.Load(), int64(live[0].Value.Uint64())))
+	return int64(live[0].Value.Uint64())
+}
+
+// pace keeps buffered records from raising the amount of garbage that the collector tolerates. Their pages are reused,
+// and need no scanning. GOGC, if set, wins.
+func (c *collector) pace() {
+	n := c.running.Load()
+	if n == nil || os.Getenv("GOGC") != "" {
+		return
+	}
+
+	if percent := garbagePercent(liveHeap(), n.Buffered()); percent != cmp.Or(c.percent, 100) {
+		c.percent = percent
+		debug.SetGCPercent(percent)
+	}
+}
+
+// garbagePercent returns the GOGC that allows as much garbage as there are live bytes outside the buffers. It changes in
+// steps of ten, because each change stops the world.
+func garbagePercent(live, buffered int64) int {
+	tenths := 10 - 10*buffered/max(live, 1)
+	return 10 * int(max(tenths, 3))
 }
 
 // follow adjusts the runtime's memory limit to the live heap every second, until ctx ends. The returned function waits
@@ -54,6 +84,7 @@ func (c *collector) follow(ctx context.Context) (wait func()) {
 			select {
 			case <-t.C:
 				c.adjust()
+				c.pace()
 				if q.tick(readHeap()) {
 					debug.FreeOSMemory()
 				}

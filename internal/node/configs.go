@@ -171,6 +171,7 @@ func (c *Core) partitionLimits() partition.Limits {
 		ScheduleBytes: c.cfg.Budget(config.JobScheduleBudget), RetryBytes: c.cfg.Budget(config.JobRetryBudget),
 		WindowBytes: produceBytes(c.cfg), PartitionBytes: partitionBytes, NodeBytes: nodeBytes,
 		DeferredBytes: c.cfg.Limits.WALMaxBytes / 4,
+		BufferBytes:   min(c.cfg.Budget(config.WriteBufferBudget), c.cfg.Limits.WALMaxBytes*3/8),
 	}
 }
 

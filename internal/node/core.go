@@ -250,6 +250,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
 		Topics:   filepath.Join(c.cfg.DataDir, topicsName),
 		LogError: func() error { return env.WAL.Stats().SpaceErr },
+		Buffered: c.buffered,
 		OnFull:   c.balancer.DiskFull,
 	})
 	if env.RealThreads { // The simulator has no real disk, and no slow sockets.

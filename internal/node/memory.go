@@ -22,3 +22,12 @@ func (m *longLivedMemory) set(part *int64, bytes int64) {
 		m.report(m.cleaner + m.producers)
 	}
 }
+
+// Buffered returns the memory of the records that wait for their write to a segment, in bytes.
+func (n *Node) Buffered() int64 {
+	c := n.core.Load()
+	if c == nil {
+		return 0
+	}
+	return c.buffered()
+}

@@ -21,30 +21,29 @@ func (p *Partition) Apply(entries []*raftpb.Entry) error {
 	before := visibleOffsetsOf(p.offsets, p.appender.LastSegment())
 	termBefore := p.machine.Leading()
 
+	var total applied
 	var bytes, records int
-	for rest := entries; len(rest) > 0; {
-		run := rest[:1]
-		if p.machine.Leading() == notLeading {
-			run = rest[:p.appender.RunLength(rest)]
-		}
-		rest = rest[len(run):]
-
-		appended, err := p.applyRun(run)
+	for _, e := range entries {
+		appended, err := p.applyEntry(e)
 		if err != nil {
 			err = p.applyFailed(err)
-			return fmt.Errorf("entry %d of term %d: %w", run[0].GetIndex(), run[0].GetTerm(), err)
+			return fmt.Errorf("entry %d of term %d: %w", e.GetIndex(), e.GetTerm(), err)
 		}
-		bytes += appended
+
+		total.entryBytes += int64(len(e.Data))
 		if appended > 0 {
+			bytes += appended
 			records += p.appender.Batches().Records()
+			total.toFile = total.toFile || !p.appender.Buffered()
 		}
 	}
+	total.recordBytes = int64(bytes)
 
 	if bytes > 0 && p.machine.Leading() != notLeading {
 		p.meter.noteProduced(bytes, records)
 	}
 	if len(entries) > 0 {
-		p.manager.markDirty(p, bytes)
+		p.manager.noteApplied(p, total)
 		p.unstageUpTo(entries[len(entries)-1].GetIndex())
 	}
 
@@ -70,39 +69,30 @@ func (p *Partition) applyFailed(err error) error {
 	return err
 }
 
-// applyRun applies one entry, or several with batches. It returns the bytes that it has appended to the segments. The
-// state advances entry by entry, as on a replica that applies them singly.
-func (p *Partition) applyRun(run []*raftpb.Entry) (bytes int, err error) {
-	first := run[0]
-	if first.GetType() != raftpb.EntryNormal || len(first.Data) == 0 {
-		p.machine.Apply(first, state.Batches{}) // Raft's own entries only advance the applied index.
+// applyEntry applies one entry. It returns the bytes that it has appended to the segments.
+func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
+	if e.GetType() != raftpb.EntryNormal || len(e.Data) == 0 {
+		p.machine.Apply(e, state.Batches{}) // Raft's own entries only advance the applied index.
 		return 0, nil
 	}
-	if state.IsCommand(first.Data) {
-		return p.applyCommand(first)
+	if state.IsCommand(e.Data) {
+		return p.applyCommand(e)
 	}
 
-	bytes, err = p.appender.Append(run, appender.Expected{
+	bytes, err = p.appender.Append(e, appender.Expected{
 		Offset:       p.offsets.HighWatermark(),
-		PreparedHere: len(run) == 1 && p.machine.PreparedHere(first),
+		PreparedHere: p.machine.PreparedHere(e),
 		OlderLeader:  p.upkeep.olderEntries.possible(),
 	})
 	if err != nil {
 		return 0, err
 	}
 
-	rest := p.appender.Batches()
-	last := len(run) - 1
-	for _, e := range run[:last] {
-		var batches state.Batches
-		batches, rest = rest.Split(len(e.Data))
-		p.machine.Apply(e, batches)
-	}
-	p.machine.Apply(run[last], rest)
+	p.machine.Apply(e, p.appender.Batches())
 	return bytes, nil
 }
 
-// applyCommand is applyRun for a command.
+// applyCommand is applyEntry for a command.
 func (p *Partition) applyCommand(e *raftpb.Entry) (bytes int, err error) {
 	c, err := state.DecodeCommand(e.Data)
 	if err != nil {

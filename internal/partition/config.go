@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
 
@@ -30,6 +31,9 @@ type Limits struct {
 	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
 	// and 512.
 	ActiveProducers, QuietProducers int
+	// BufferBytes bounds the memory for records that are in no segment's file yet. A partition keeps small appends there
+	// until it has PieceBytes, which is also how much it appends between two writebacks. Defaults 192 MiB and 256 KiB.
+	BufferBytes, PieceBytes int64
 	// FlushInterval is how long applied records stay unflushed in the segments at least; they are durable in the
 	// write-ahead log. FlushBytes is how many bytes of one partition may stay unflushed. Defaults 5 s and 64 MiB.
 	FlushInterval time.Duration
@@ -86,6 +90,8 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
 	l.ActiveProducers = min(l.ActiveProducers, state.MaxEncodedProducers)
 	defaults.Set(&l.QuietProducers, 512)
+	defaults.Set(&l.BufferBytes, 192<<20)
+	defaults.Set(&l.PieceBytes, files.WriteBytes)
 	defaults.Set(&l.FlushInterval, 5*time.Second)
 	defaults.Set(&l.FlushBytes, 64<<20)
 	defaults.Set(&l.DeferredBytes, 128<<20)

@@ -18,8 +18,8 @@ import (
 type upkeep struct {
 	upkeepEnv
 	written   atomic.Int64 // bytes of record batches applied since the partition was opened
-	dirty     atomic.Bool  // something was applied since the last checkpoint
-	unflushed atomic.Int64 // bytes appended since the last flush
+	dirt      atomic.Int32 // since the last flush; raised under Manager.mu
+	unflushed atomic.Int64 // bytes applied since the last flush
 	// readAt is written at the last fetch of records, 0 if there was none.
 	readAt atomic.Int64
 	polls  followerPolls
@@ -36,6 +36,7 @@ type upkeep struct {
 	// The manager's step alone uses these.
 	savedAt       time.Time // of the last checkpoint given to the write-ahead log
 	manifestBytes int       // of the last flush
+	diskFull      bool      // the last flush has found the disk full
 }
 
 // upkeepEnv is what upkeep needs of its partition and its node.
@@ -52,10 +53,14 @@ type upkeepEnv struct {
 	producers     *state.Totals // of the node
 
 	config        func() TopicConfig
-	enqueue       func(task) // schedules background work
-	markDirty     func()     // schedules a flush, which may be deferred
+	enqueue       func(task)  // schedules background work
+	markDirty     func()      // schedules a flush, which may be deferred
+	freeReserve   func() bool // ManagerConfig.FreeReserve
 	storageFailed func(op string, err error) error
 }
+
+// dirty reports whether something was applied since the last flush, or a flush was asked for.
+func (u *upkeep) dirty() bool { return u.dirt.Load() != clean }
 
 // changed is the callback segment.Env.Changed. It requests a durable checkpoint and schedules a repair step.
 func (u *upkeep) changed() {
@@ -101,18 +106,26 @@ func (u *upkeep) flush() {
 	}
 	// Cleared before the state is taken: an entry applied from here on makes the partition dirty
 	// again.
-	u.dirty.Store(false)
+	u.dirt.Store(clean)
 	u.forgetUnflushed()
 	now := u.clock.Now()
 	applied := u.machine.Checkpoint(now, func(size state.Size) bool { return u.saveDue(now, size) })
 	due := applied.Encode != nil
 	u.olderEntries.settle(r.Status(), applied.Term, now)
-	synced := due && u.syncWanted.Swap(false) // like dirty, it is cleared before the manifest is built
+	synced := due && u.syncWanted.Swap(false) // like dirt, it is cleared before the manifest is built
 	flushed, err := u.store.Flush(g)
+	if segment.DiskFull(err) && synced && u.freeReserve() { // This checkpoint may let retention free the disk.
+		flushed, err = u.store.Flush(g)
+	}
+	if segment.DiskFull(err) {
+		u.postpone(synced, err)
+		return
+	}
 	if err != nil {
 		u.storageFailed("flushing", err)
 		return
 	}
+	u.diskFull = false
 	u.manifestBytes = len(flushed.Manifest)
 	if !due {
 		u.markDirty()
@@ -137,6 +150,21 @@ func (u *upkeep) flush() {
 		}
 	}
 	r.CheckpointLocal(applied.Index, applied.Term, applied.Encode(), flushed.Manifest, durable)
+}
+
+// postpone repeats a flush later, because the disk has no space for the buffered records. They stay in memory and in the
+// write-ahead log meanwhile.
+func (u *upkeep) postpone(synced bool, err error) {
+	if !u.diskFull {
+		u.diskFull = true
+		u.logger.Warn("the disk is full: the latest records stay in the write-ahead log", "error", err)
+	}
+
+	if synced {
+		u.saveDurably()
+	} else {
+		u.markDirty()
+	}
 }
 
 const (

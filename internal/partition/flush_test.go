@@ -157,8 +157,8 @@ func TestStopWithoutTimeToFlushLosesNothing(t *testing.T) {
 		old := n.m.Load().Partitions()
 		n.stop()
 		for _, p := range old {
-			if p.upkeep.dirty.Load() != (finish == time.Nanosecond) {
-				t.Fatalf("with %v, %s-%d was left out: %v", finish, p.topic, p.index, p.upkeep.dirty.Load())
+			if p.upkeep.dirty() != (finish == time.Nanosecond) {
+				t.Fatalf("with %v, %s-%d was left out: %v", finish, p.topic, p.index, p.upkeep.dirty())
 			}
 		}
 		n.fs = n.fs.(*vfs.Mem).CrashClone(1)

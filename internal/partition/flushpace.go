@@ -1,10 +1,6 @@
 package partition
 
-import (
-	"time"
-
-	"github.com/chronik-go/chronik/internal/storage/segment/files"
-)
+import "time"
 
 // A flush takes several syncs and a checkpoint, however few records it covers. And each sync makes the file system
 // journal the inodes of all files that have grown since the last one. Nothing waits for most flushes, because the records
@@ -20,7 +16,7 @@ const (
 	longestWait = time.Minute
 )
 
-// flushBacklog describes the dirty partitions of a node.
+// flushBacklog describes the partitions of a node that wait for a round.
 type flushBacklog struct {
 	interval   time.Duration // Limits.FlushInterval
 	partitions int
@@ -70,17 +66,40 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// writebackBytes is how much a partition appends between two writebacks. A commit may wait behind one.
-const writebackBytes = files.WriteBytes
+func earliest(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+// A partition that never fills a piece is flushed too, but these flushes only trickle, however many such partitions
+// there are. That frees their memory, shortens a restart, and ends their dependence on old files of the write-ahead log.
+const (
+	trickleAge      = 60 // intervals for which records stay buffered at least: five minutes by default
+	tricklesInRound = 5  // one a second by default
+)
+
+// trickleAt returns when records that have been buffered since oldest are flushed, if the last such flush was at last.
+func trickleAt(interval time.Duration, oldest, last time.Time) time.Time {
+	return latest(oldest.Add(trickleAge*interval), last.Add(interval/tricklesInRound))
+}
+
+// phaseOf returns a replica's own position within a piece.
+//
+// Producers fill a topic's partitions evenly. With a common threshold all of them would write at the same moment, and
+// commits would wait behind the whole burst. Multiples of the golden ratio spread consecutive replica ids evenly.
+func phaseOf(replica uint64, piece int64) int64 {
+	goldenStep := uint64(piece) * 618034 / 1000000
+	return int64(replica * goldenStep % uint64(piece))
+}
+
+// firstPiece returns how many bytes a replica buffers after a flush, until it asks for the next one. That is up to an
+// eighth more than a piece, so that the replicas drift apart.
+func firstPiece(replica uint64, piece int64) int64 { return piece + phaseOf(replica, piece)/8 }
 
 // writebackDue reports whether a replica writes its records back, after its appended bytes have grown from before to after.
-//
-// Producers fill a topic's partitions evenly. With a common threshold all of them would write back at the same moment,
-// and commits would wait behind the whole burst. So each replica has its own phase. Multiples of the golden ratio
-// spread consecutive replica ids evenly.
-func writebackDue(replica uint64, before, after int64) bool {
-	const goldenStep = writebackBytes * 618034 / 1000000
-
-	phase := int64(replica * goldenStep % writebackBytes)
-	return (before+phase)/writebackBytes != (after+phase)/writebackBytes
+func writebackDue(replica uint64, piece, before, after int64) bool {
+	phase := phaseOf(replica, piece)
+	return (before+phase)/piece != (after+phase)/piece
 }

@@ -35,16 +35,17 @@ func TestFlushesAreDeferredUpToAnAge(t *testing.T) {
 func TestEvenlyFilledReplicasWriteBackAtDifferentMoments(t *testing.T) {
 	const (
 		replicas = 18
-		step     = writebackBytes / 32
+		piece    = 256 << 10
+		step     = piece / 32
 		periods  = 10
 	)
 
 	for _, first := range []uint64{1, 1000, 1 << 40} {
 		writebacks := map[uint64]int{}
-		for written := int64(0); written < periods*writebackBytes; written += step {
+		for written := int64(0); written < periods*piece; written += step {
 			together := 0
 			for id := first; id < first+replicas; id++ {
-				if writebackDue(id, written, written+step) {
+				if writebackDue(id, piece, written, written+step) {
 					together++
 					writebacks[id]++
 				}

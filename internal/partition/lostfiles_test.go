@@ -276,7 +276,7 @@ func TestALeaderWithALostDirectoryGivesWay(t *testing.T) {
 	}
 	end := c.converge(0)
 	n, p := c.leader(0)
-	poll.Until(t, patience, "a flush", func() bool { return !p.upkeep.dirty.Load() })
+	poll.Until(t, patience, "a flush", func() bool { return !p.upkeep.dirty() })
 	n.dead.Store(true)
 	if err := n.fs.RemoveAll(p.current().Dir()); err != nil {
 		t.Fatal(err)

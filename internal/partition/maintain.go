@@ -18,7 +18,7 @@ type maintained struct {
 //
 //  1. Stop the node if the segments have failed. Give them the topic's present configuration.
 //  2. If the topic is compacted, close an old active segment, and ask how far the other replicas have compacted.
-//  3. Note which producers and consumers are quiet.
+//  3. Note which producers and consumers are quiet, and whether entries of an older release may still follow.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start, and a staged full copy that is obsolete because entries were applied up to
 //     its index. On a full disk, also remove the part of a file that lies below the log start.
@@ -29,7 +29,7 @@ func (m *Manager) maintain(p *Partition) {
 		p.upkeep.stopIfFailed(l)
 		l.SetConfig(cfg.Segment)
 		if cfg.Compaction.Enabled && l.CloseOld(now) {
-			m.markDirty(p, 0)
+			m.markDirty(p)
 		}
 		return nil
 	})
@@ -40,6 +40,10 @@ func (m *Manager) maintain(p *Partition) {
 		m.enqueue(p, taskSweep)
 	}
 	p.upkeep.polls.age(now)
+	if r := p.role.Raft(); r != nil && p.upkeep.olderEntries.possible() {
+		applied := p.machine.Checkpoint(now, func(state.Size) bool { return false })
+		p.upkeep.olderEntries.settle(r.Status(), applied.Term, now)
+	}
 	p.server.Tidy(now)
 	if p.Leading() != notLeading && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
 		if due := p.maintained.retentionAt.Add(m.cfg.Limits.RetentionInterval); !now.Before(due) {

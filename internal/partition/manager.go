@@ -148,6 +148,7 @@ type Manager struct {
 	traffic    traffic
 	migration  func() *migrate.Progress // calls beginMigration once
 	migrations migrations
+	buffer     *segment.Buffer
 
 	// Shared by the parts of all partitions (parts.go).
 	integrity integrity.Node
@@ -193,6 +194,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m := &Manager{
 		cfg:         cfg,
+		buffer:      segment.NewBuffer(cfg.Limits.BufferBytes, cfg.Limits.PieceBytes),
 		byName:      make(map[record.TopicPartition]*Partition),
 		byRaftGroup: make(map[uint64]*Partition),
 		leaving:     make(map[uint64]bool),
@@ -328,7 +330,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	if fault := p.role.Fault(); fault != nil { // storageFailed ran before there was a replica to fence
 		r.Fence(fault)
 	}
-	if p.upkeep.dirty.Load() { // a flush before the registration did nothing, and nothing else repeats it
+	if p.upkeep.dirt.Load() == pending { // a flush before the registration did nothing, and nothing else repeats it
 		m.enqueue(p, taskFlush)
 	}
 	return nil
@@ -393,6 +395,7 @@ func (m *Manager) stop(raftGroup uint64, closed func(*Partition)) error {
 	}
 	err := m.cfg.Host.Unregister(p.topic, p.index, func() {
 		left()
+		m.forgetDirty(p)
 		closed(p)
 	})
 	if err != nil {

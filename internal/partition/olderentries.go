@@ -29,7 +29,7 @@ type olderEntries struct {
 // possible reports whether the entries being applied may come from a leader of an older release.
 func (o *olderEntries) possible() bool { return o.expected.Load() }
 
-// settle is called at each flush, and decides whether entries from a leader of an older release may still arrive.
+// settle is called at each flush and maintenance, and decides whether entries from a leader of an older release may still arrive.
 // applied is the term of the last applied entry.
 func (o *olderEntries) settle(s multiraft.Status, applied uint64, now time.Time) (possible bool) {
 	if !o.possible() {

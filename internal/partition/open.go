@@ -100,7 +100,7 @@ func (p *Partition) Install(snap *raftpb.Snapshot) error {
 	}
 	p.adopt(g, st)
 	p.logger.Info("snapshot installed", "index", st.Index, "end", st.End)
-	p.manager.markDirty(p, 0)
+	p.manager.markDirty(p)
 	p.manager.enqueue(p, taskRetire|taskFlush|taskRepair)
 	p.wakeAll()
 	return nil

@@ -217,7 +217,7 @@ func TestAFlushThatBecomesDueDuringTheStart(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	nd := c.nodes[0]
 	c.registering = func(nd *node, p *Partition) {
-		nd.m.markDirty(p, 0) // as maintenance and the scrubber do
+		nd.m.markDirty(p) // as maintenance and the scrubber do
 		c.advance(10 * time.Second)
 	}
 	nd.crash(1, true)

@@ -58,7 +58,8 @@ func (p *Partition) addParts(dir string) {
 	p.store = store.New(store.Config{
 		FS: cfg.FS, Dir: dir, Seals: cfg.Limits.Seals, Doubtful: p.upkeep.olderEntries.possible,
 		Env: segment.Env{
-			Files: cfg.Files, IO: p.io, Clock: cfg.Clock, Logger: p.logger, NewID: p.newID, Changed: p.upkeep.changed,
+			Files: cfg.Files, Buffer: p.manager.buffer, IO: p.io, Clock: cfg.Clock, Logger: p.logger, NewID: p.newID,
+			Changed: p.upkeep.changed,
 		},
 	})
 	integrityConfig := &integrity.Config{
@@ -105,7 +106,7 @@ func (m *Manager) connect(p *Partition) {
 		machine: p.machine, role: p.role, store: p.store, clock: clk, logger: p.logger,
 		flushInterval: m.cfg.Limits.FlushInterval, nodeUnflushed: &m.unflushed, nodeEnding: &m.ending,
 		producers: &m.stats.producers, config: config, enqueue: enqueue, storageFailed: p.storageFailed,
-		markDirty: func() { m.markDirty(p, 0) },
+		markDirty: func() { m.markDirty(p) }, freeReserve: m.freeReserve,
 	}
 	p.joining = joining{
 		machine: p.machine, role: p.role, held: &p.held,
@@ -212,7 +213,7 @@ func (e integrityEnv) Raft() integrity.Replica {
 
 func (e integrityEnv) Applied(f func(at *integrity.Point)) { e.machine.UpdateChecksum(f) }
 
-func (e integrityEnv) MarkDirty() { e.manager.markDirty(e.Partition, 0) }
+func (e integrityEnv) MarkDirty() { e.manager.markDirty(e.Partition) }
 func (e integrityEnv) WakeAll()   { e.wakeAll() }
 
 func (e integrityEnv) StorageFailed(op string, err error) error { return e.storageFailed(op, err) }

@@ -42,29 +42,27 @@ type trash struct {
 type schedule struct {
 	cond     sync.Cond    // workers wait for work
 	ready    []*Partition // have tasks that wait for a step
-	dirty    []*Partition // to be flushed, the one that has been dirty for longest first
+	dirty    dirtyPartitions
 	trash    []trash      // of deleted partitions
 	emptying bool         // a worker removes trash; the others stay free for flushes
 	slots    int          // free slots for catching up
 	slotWait []*Partition // wait for a slot
 
 	unflushed   atomic.Int64 // bytes of all dirty partitions; needs no lock
-	flushes     flushPacer
 	maintainAt  time.Time
 	expireAt    time.Time
 	proveAt     time.Time
-	proveWanted bool // something was applied, so leaders have new checksums to send
+	proveWanted atomic.Bool // something was applied, so leaders have new checksums to send; changed under mu
 	timer       clock.Timer
 	timerAt     time.Time // zero: not armed
 }
 
 // scheduled is a partition's scheduling state in the manager. Manager.mu guards it.
 type scheduled struct {
-	tasks      task
-	queued     bool
-	running    bool
-	listed     bool      // among the dirty partitions
-	dirtySince time.Time // with listed
+	tasks   task
+	queued  bool
+	running bool
+	dirty   queued
 }
 
 // Start runs the steps on Limits.Workers goroutines. Close ends them.
@@ -207,20 +205,7 @@ func (m *Manager) push(p *Partition, t task) {
 // poll schedules the work that has become due, and arms the timer for the rest. mu is held. It
 // takes no lock of a partition: those may be held while the manager is called.
 func (m *Manager) poll(now time.Time) {
-	for n := 1; len(m.dirty) > 0 && !now.Before(m.flushAt()); n++ {
-		backlog := m.flushBacklog()
-		p := m.dirty[0]
-		m.dirty[0] = nil
-		m.dirty = m.dirty[1:]
-		p.scheduled.listed = false
-		if p.upkeep.dirty.Load() {
-			m.push(p, taskFlush)
-		}
-		if p.upkeep.unflushed.Load() > 0 || n%emptyFlushes == 0 {
-			m.flushes.flushed(now, backlog)
-		}
-		p.upkeep.forgetUnflushed() // A closed partition has no flush that would do so.
-	}
+	m.pollFlushes(now)
 	if !now.Before(m.maintainAt) {
 		m.maintainAt = now.Add(m.cfg.Limits.MaintenanceInterval)
 		m.tellMemory()
@@ -234,51 +219,25 @@ func (m *Manager) poll(now time.Time) {
 			m.push(p, taskExpire)
 		}
 	}
-	if m.proveWanted && !now.Before(m.proveAt) {
+	if m.proveWanted.Load() && !now.Before(m.proveAt) {
 		m.proveAt = now.Add(m.cfg.Limits.ProofInterval)
-		m.proveWanted = false
+		m.proveWanted.Store(false)
 		for _, p := range m.order {
-			// markDirty sets proveWanted only for a partition that was not dirty. A partition that is still dirty may
-			// apply more entries, so the flag stays set.
-			m.proveWanted = m.proveWanted || p.upkeep.dirty.Load()
 			if p.machine.Leading() != notLeading && p.checker.TellFollowers() {
 				m.push(p, taskProof)
 			}
 		}
 	}
-	next := m.maintainAt
-	if m.expireAt.Before(next) {
-		next = m.expireAt
-	}
-	if m.proveWanted && m.proveAt.Before(next) {
-		next = m.proveAt
-	}
-	if len(m.dirty) > 0 {
-		if due := m.flushAt(); due.Before(next) {
-			next = due
-		}
-	}
-	m.arm(now, next)
+	m.arm(now, m.nextDue())
 }
 
-// emptyFlushes is how many partitions without new records are flushed together, as after an election. They need no
-// sync, and their checkpoints share a block of the log.
-const emptyFlushes = 64
-
-// flushAt returns when the partition that has been dirty for longest is due for its flush. mu is held, and m.dirty is
-// not empty.
-func (m *Manager) flushAt() time.Time { return m.flushes.next(m.flushBacklog()) }
-
-func (m *Manager) flushBacklog() flushBacklog {
-	// Closing a dirty file takes a sync, for which an applier would wait.
-	shortOfFiles := len(m.dirty) > m.cfg.Files.MaxOpen()/2
-
-	return flushBacklog{
-		interval:   m.cfg.Limits.FlushInterval,
-		partitions: len(m.dirty),
-		oldest:     m.dirty[0].scheduled.dirtySince,
-		pressing:   shortOfFiles || m.unflushed.Load() > m.cfg.Limits.DeferredBytes,
+// nextDue returns when poll has work next. mu is held.
+func (m *Manager) nextDue() time.Time {
+	next := earliest(m.maintainAt, m.expireAt)
+	if m.proveWanted.Load() {
+		next = earliest(next, m.proveAt)
 	}
+	return m.nextFlush(next)
 }
 
 // expireInterval is how often partitions look for producers that have expired.
@@ -312,39 +271,6 @@ func (m *Manager) alarm() {
 
 // later calls f after d, on a goroutine of the clock's.
 func (m *Manager) later(d time.Duration, f func()) { m.cfg.Clock.AfterFunc(d, f) }
-
-// markDirty notes that a partition has applied something, or needs a checkpoint. flushpace.go says when it is
-// flushed.
-func (m *Manager) markDirty(p *Partition, bytes int) {
-	var t task
-	written := p.upkeep.written.Add(int64(bytes))
-	m.unflushed.Add(int64(bytes))
-	if n := p.upkeep.unflushed.Add(int64(bytes)); n >= m.cfg.Limits.FlushBytes && n-int64(bytes) < m.cfg.Limits.FlushBytes {
-		t |= taskFlush
-	}
-	if writebackDue(p.self, written-int64(bytes), written) {
-		t |= taskWriteback
-	}
-	first := !p.upkeep.dirty.Swap(true)
-	if !first && t == 0 {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		return
-	}
-	m.proveWanted = true
-	if first && !p.scheduled.listed {
-		now := m.cfg.Clock.Now()
-		p.scheduled.listed, p.scheduled.dirtySince = true, now
-		m.dirty = append(m.dirty, p)
-		if len(m.dirty) == 1 {
-			m.arm(now, now.Add(m.cfg.Limits.FlushInterval))
-		}
-	}
-	m.push(p, t)
-}
 
 // takeSlot takes one of the slots for catching up. If none is free, the partition is scheduled when
 // one is.
@@ -471,7 +397,7 @@ func (m *Manager) finish(all []*Partition) {
 					continue
 				}
 				p.stager.Cancel(catchup.ErrSuperseded)
-				if p.upkeep.dirty.Load() {
+				if p.upkeep.dirty() {
 					left.Add(1)
 				}
 			}
@@ -490,7 +416,7 @@ func (p *Partition) finish() {
 	if p.role.Fault() != nil {
 		return
 	}
-	if p.upkeep.dirty.Load() {
+	if p.upkeep.dirty() {
 		p.upkeep.flush()
 	}
 }

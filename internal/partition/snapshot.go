@@ -25,6 +25,7 @@ func (p *Partition) Snapshot() (index, term uint64, data []byte, err error) {
 	case err != nil:
 		return 0, 0, nil, err
 	case len(cp.State) == 0:
+		p.manager.markDirty(p)
 		return 0, 0, nil, errors.New("partition: a large state has no checkpoint yet")
 	case len(cp.State) <= p.manager.cfg.Limits.SnapshotBytes:
 		return cp.Index, cp.Term, cp.State, nil

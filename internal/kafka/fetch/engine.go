@@ -10,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // Config configures an Engine.
@@ -39,7 +38,6 @@ type Engine struct {
 	refusals refusals
 	sizes    fetchSizes
 	byRack   *localityBytes
-	recent   segment.Recent
 }
 
 // New returns an Engine, and registers its metrics.

@@ -196,12 +196,10 @@ func (op *fetchOp) watchDownload(download *objformat.Pending) {
 }
 
 // fetchCounted fetches from a partition, and counts the disk reads for the client. That takes two
-// system calls, so it is left out for records that have only just been written. Other consumers are likely to want the
-// same new records, and share their read.
+// system calls, so it is left out for records that have only just been written.
 func (op *fetchOp) fetchCounted(r *fetchRead, req *partition.FetchRequest) (res partition.FetchResult, err error) {
 	newInSession := r.part.highWatermark > 0 && r.part.offset >= r.part.highWatermark
 	if r.caughtUp || newInSession {
-		req.Recent = &op.engine.recent
 		return r.local.Fetch(*req)
 	}
 

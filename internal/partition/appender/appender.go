@@ -11,6 +11,8 @@ import (
 	"log/slog"
 	"syscall"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -39,6 +41,7 @@ type Appender struct {
 	cfg         Config
 	batches     state.Batches
 	lastSegment int64
+	buffered    bool
 }
 
 // New returns an appender.
@@ -49,6 +52,9 @@ func (a *Appender) Batches() state.Batches { return a.batches }
 
 // LastSegment returns the offset at which the last segment began after the latest Append that wrote something.
 func (a *Appender) LastSegment() int64 { return a.lastSegment }
+
+// Buffered reports whether the last Append or Import that wrote something has left its batches in memory.
+func (a *Appender) Buffered() bool { return a.buffered }
 
 // WriteError says that the segments have refused a write.
 type WriteError struct{ Err error }
@@ -69,8 +75,9 @@ type Expected struct {
 	OlderLeader bool
 }
 
-// appendData is Append for the batches of the entry at index, which those of further entries may follow.
-func (a *Appender) appendData(index uint64, data []byte, x Expected) (bytes int, err error) {
+// Append appends the batches of an entry. It returns the bytes that the segments did not have yet.
+func (a *Appender) Append(e *raftpb.Entry, x Expected) (bytes int, err error) {
+	data := e.Data
 	a.batches.Reset()
 
 	g := a.cfg.Store.Acquire()
@@ -90,7 +97,7 @@ func (a *Appender) appendData(index uint64, data []byte, x Expected) (bytes int,
 		return 0, nil
 	}
 
-	location := a.cfg.Placed(index)
+	location := a.cfg.Placed(e.GetIndex())
 	doubtful := !x.PreparedHere && x.OlderLeader
 	add := func(suffix []byte) error { // suffix is all of missing, or the part that a full disk has rejected.
 		at := location
@@ -101,7 +108,9 @@ func (a *Appender) appendData(index uint64, data []byte, x Expected) (bytes int,
 		return 0, &WriteError{err}
 	}
 
-	a.lastSegment = g.State().LastBase
+	after := g.State()
+	a.lastSegment = after.LastBase
+	a.buffered = after.Buffered
 	return len(missing), nil
 }
 

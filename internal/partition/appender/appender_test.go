@@ -11,7 +11,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
-	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -57,11 +56,8 @@ func batchAt(t *testing.T, offset int64, value string) []byte {
 	return b
 }
 
-func entries(data ...[]byte) (all []*raftpb.Entry) {
-	for i := range data {
-		all = append(all, &raftpb.Entry{Index: new(uint64(i + 1)), Data: data[i]})
-	}
-	return all
+func entry(batches ...[]byte) *raftpb.Entry {
+	return &raftpb.Entry{Index: new(uint64(1)), Data: slices.Concat(batches...)}
 }
 
 func TestAppendToALogWithOneBatch(t *testing.T) {
@@ -73,27 +69,27 @@ func TestAppendToALogWithOneBatch(t *testing.T) {
 
 	cases := []struct {
 		name               string
-		run                []*raftpb.Entry
+		entry              *raftpb.Entry
 		applied            int64
 		written, described int // batches
 		err                error
 	}{
-		{"the next batch", entries(second), 1, 1, 1, nil},
-		{"a run", entries(second, third), 1, 2, 2, nil},
-		{"the stored batch", entries(first), 0, 0, 1, nil},
-		{"the stored batch and the next", entries(slices.Concat(first, second)), 0, 1, 2, nil},
-		{"another batch than the stored one", entries(batchAt(t, 0, "x")), 0, 0, 0, store.ErrDamaged},
-		{"a gap", entries(third), 1, 0, 0, store.ErrDamaged},
-		{"a corrupt batch after an intact one", entries(second, corrupt), 1, 0, 0, store.ErrDamaged},
+		{"the next batch", entry(second), 1, 1, 1, nil},
+		{"two batches", entry(second, third), 1, 2, 2, nil},
+		{"the stored batch", entry(first), 0, 0, 1, nil},
+		{"the stored batch and the next", entry(first, second), 0, 1, 2, nil},
+		{"another batch than the stored one", entry(batchAt(t, 0, "x")), 0, 0, 0, store.ErrDamaged},
+		{"a gap", entry(third), 1, 0, 0, store.ErrDamaged},
+		{"a corrupt batch after an intact one", entry(second, corrupt), 1, 0, 0, store.ErrDamaged},
 	}
 
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			a := newAppender(t)
-			_, err := a.Append(entries(first), Expected{})
+			_, err := a.Append(entry(first), Expected{})
 			must(t, err)
 
-			bytes, err := a.Append(c.run, Expected{Offset: c.applied})
+			bytes, err := a.Append(c.entry, Expected{Offset: c.applied})
 			if !errors.Is(err, c.err) || bytes != c.written*len(first) {
 				t.Fatalf("%d bytes and %v, want %d batches and %v", bytes, err, c.written, c.err)
 			}
@@ -108,30 +104,6 @@ func TestAppendToALogWithOneBatch(t *testing.T) {
 				return nil
 			}))
 		})
-	}
-}
-
-func TestRunLength(t *testing.T) {
-	small := batchAt(t, 0, "a")
-	large := batchAt(t, 0, string(make([]byte, runBytes/2)))
-	command := state.Command{Kind: state.CommandLogStart}.Encode(1)
-
-	cases := []struct {
-		name    string
-		entries []*raftpb.Entry
-		want    int
-	}{
-		{"small entries", entries(small, small, small), 3},
-		{"up to a command", entries(small, small, command, small), 2},
-		{"up to an empty entry", entries(small, nil, small), 1},
-		{"a command", entries(command, small), 1},
-		{"up to the size of a run", entries(small, large, large), 2},
-	}
-
-	for _, c := range cases {
-		if got := newAppender(t).RunLength(c.entries); got != c.want {
-			t.Errorf("%s: %d, want %d", c.name, got, c.want)
-		}
 	}
 }
 

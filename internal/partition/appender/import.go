@@ -41,6 +41,8 @@ func (a *Appender) Import(data []byte, skipTo, holes int64) error {
 	if err := a.write(g, missing, add); err != nil {
 		return &WriteError{err}
 	}
+
+	a.buffered = g.State().Buffered
 	return nil
 }
 

@@ -125,7 +125,7 @@ func (r *Reader) Read(req *Request, end int64, res *Result) error {
 	err := r.store.With(func(l *segment.Log) (err error) {
 		records, span, next, err = l.ReadSpan(segment.Request{
 			Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact,
-			Buf: req.Buf, Reserve: req.Reserve, Class: req.Class, Recent: req.Recent,
+			Buf: req.Buf, Reserve: req.Reserve, Class: req.Class,
 		}, req.SpanFrom)
 		return err
 	})

@@ -35,10 +35,9 @@ type Request struct {
 	Measure *segment.Position
 	// CountDiskReads, unless it is nil, runs the functions with which a Span reads from the disk.
 	CountDiskReads func(read func())
-	// Class, Reserve and Recent are as in segment.Request.
+	// Class and Reserve are as in segment.Request.
 	Class   iosched.Class
 	Reserve func(bytes int) bool
-	Recent  *segment.Recent
 }
 
 // Span has records that stay in their file until they are sent. *segment.Span describes the methods.

@@ -18,18 +18,6 @@ func (b *Batches) Reset() {
 	b.Markers = b.Markers[:0]
 }
 
-// Split returns the first batches, which make up size bytes, and the others.
-func (b Batches) Split(size int) (first, rest Batches) {
-	var headers, markers int
-	for ; size > 0; headers++ {
-		size -= b.Headers[headers].Size()
-		if b.Headers[headers].IsControl() {
-			markers++
-		}
-	}
-	return Batches{b.Headers[:headers], b.Markers[:markers]}, Batches{b.Headers[headers:], b.Markers[markers:]}
-}
-
 // Records counts the records of clients, which do not include the markers of transactions.
 func (b Batches) Records() (n int) {
 	for i := range b.Headers {

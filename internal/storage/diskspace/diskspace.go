@@ -47,6 +47,8 @@ type Config struct {
 	Reserve, Ballast int64
 	// LogError returns why the write-ahead log has no space, nil if it has.
 	LogError func() error
+	// Buffered returns how many accepted bytes are still to be written. Their space is not free. It may be nil.
+	Buffered func() int64
 	// OnFull is called when the disk becomes full, and when it has space again. It must not block.
 	OnFull func(full bool)
 }
@@ -93,7 +95,7 @@ func (g *Guard) CheckCapacity(bytes int64, canWait bool) error {
 	if canWait {
 		keep += keep / 4
 	}
-	_, free, err := Fuller(g.cfg.FS, g.cfg.Dir, g.cfg.Topics)
+	_, free, err := g.free()
 	if err != nil || free >= keep+uint64(bytes) { // if the free space is unknown, let the write try
 		return nil
 	}
@@ -151,7 +153,7 @@ func (g *Guard) look() (free uint64, refusal, own error) {
 		refusal = fmt.Errorf("the disk of %s is full: %w", cfg.Dir, err)
 		own = refusal
 	}
-	dir, free, err := Fuller(cfg.FS, cfg.Dir, cfg.Topics)
+	dir, free, err := g.free()
 	switch {
 	case err != nil:
 		cfg.Logger.Warn("free space of the data directory unknown", "error", err)
@@ -163,6 +165,15 @@ func (g *Guard) look() (free uint64, refusal, own error) {
 		}
 	}
 	return free, refusal, own
+}
+
+// free is Fuller, less the space that buffered records will take.
+func (g *Guard) free() (dir string, free uint64, err error) {
+	dir, free, err = Fuller(g.cfg.FS, g.cfg.Dir, g.cfg.Topics)
+	if g.cfg.Buffered != nil {
+		free -= min(free, uint64(g.cfg.Buffered()))
+	}
+	return dir, free, err
 }
 
 // Fuller returns whichever of the directories data and topics has less free disk space, and that

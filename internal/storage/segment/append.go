@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
@@ -20,7 +19,8 @@ import (
 
 // Append adds committed batches, whose CRCs the caller has checked. They must continue the log,
 // with gaps only below the offset given to AllowHoles. Otherwise Append returns a *SequenceError
-// and writes nothing. Readers see the batches at once, and Append keeps no reference to them.
+// and writes nothing. Readers see the batches at once, and Append keeps no reference to them. Small ones may
+// stay in memory for now (tail.go).
 //
 // at is their location in an extent, or zero. doubtful says that their leader may not have compared
 // the timestamps in the headers with the records.
@@ -126,6 +126,7 @@ func (a *appender) run(batches []byte, end int64) error {
 	if len(batches) > 0 && a.at.File != nil {
 		inPlace := a.useExtent(shared)
 		if inPlace {
+			a.noteInPlace(len(batches))
 			a.publish(batches, noGap)
 			return nil
 		}
@@ -147,6 +148,16 @@ func (a *appender) useExtent(shared *extent.File) bool {
 		return false
 	}
 	return a.link()
+}
+
+// noteInPlace records whether the next bytes of the segment, which the write-ahead log has written, need verifying.
+func (a *appender) noteInPlace(size int) {
+	s := a.seg
+	if a.at.Cached() {
+		s.checked.addWritten(s.row.End.Pos, s.row.End.Pos+int64(size), a.now)
+	} else {
+		s.checked.forget() // After direct I/O the last pages are read back from the disk.
+	}
 }
 
 // leaveExtent takes the segment's file over from the write-ahead log, or else arranges for a new segment.
@@ -252,7 +263,7 @@ func (a *appender) link() bool {
 	return true
 }
 
-// write writes as many batches as belong into one segment, and returns their size.
+// write keeps or writes as many batches as belong into one segment, and returns their size.
 func (a *appender) write(batches []byte) (n int, err error) {
 	s := a.seg
 	if s == nil {
@@ -263,18 +274,25 @@ func (a *appender) write(batches []byte) (n int, err error) {
 		return a.writeNewSegment(batches)
 	}
 
-	err = s.log.Write(false, batches[:n], s.row.End.Pos)
-	if files.DiskFull(err) {
-		truncateErr := s.log.Truncate(s.row.End.Pos) // Kafka's tools would fail on a partial batch.
-		return 0, cmp.Or(truncateErr, err)
+	if a.keep(batches[:n]) {
+		return n, nil
 	}
 
-	corrupt := a.log.flag(s, badTail(&s.log, s.row.End.Pos, err))
+	err = s.writeTail(a.log)
+	if err == nil {
+		err = s.writeFile(a.log, false, batches[:n], s.row.End.Pos)
+	}
+
+	corrupt := s.hasFile() && a.log.flag(s, err)
 	if corrupt {
-		return a.writeNewSegment(batches)
+		return a.writeNewSegment(batches) // The next flush rescues the tail.
 	}
 	return n, err
 }
+
+// keep adds batches to the segment's tail, and returns false if they must be written instead. Fetched batches always must,
+// because the write-ahead log lacks them.
+func (a *appender) keep(batches []byte) bool { return !a.fetched && a.seg.keep(a.log, batches) }
 
 // writeNewSegment is write for batches that begin a segment.
 func (a *appender) writeNewSegment(batches []byte) (n int, err error) {
@@ -284,15 +302,19 @@ func (a *appender) writeNewSegment(batches []byte) (n int, err error) {
 	}
 
 	n = a.fits(batches)
-	err = a.seg.log.Write(true, batches[:n], 0)
+	if a.keep(batches[:n]) {
+		return n, nil
+	}
+
+	err = a.seg.writeFile(a.log, true, batches[:n], 0)
 	if err != nil {
 		_ = a.seg.remove() // If this fails, the next startup removes it.
 	}
 	return n, err
 }
 
-// publish makes batches visible to readers once they are in the segment's file, and advances the log end offset to at
-// least end. A new segment joins the log only here, so a failed write leaves no empty one.
+// publish makes batches visible to readers once they are in the segment's file or tail, and advances the log end offset
+// to at least end. A new segment joins the log only here, so a failed write leaves no empty one.
 func (a *appender) publish(batches []byte, end int64) {
 	l := a.log
 	s := a.seg
@@ -312,15 +334,6 @@ func (a *appender) publish(batches []byte, end int64) {
 	}
 	builder.End.Offset = max(builder.End.Offset, end)
 	a.next = builder.End.Offset
-
-	if a.now.Sub(s.appended) > evictableAfter {
-		s.checked.forget() // The append may have brought the last page back from the disk.
-	}
-	if a.at.Cached() {
-		s.checked.add(s.row.End.Pos, builder.End.Pos)
-	} else {
-		s.checked.forget() // After direct I/O the last pages are read back from the disk, so they need verifying.
-	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

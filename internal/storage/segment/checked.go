@@ -11,12 +11,14 @@ import (
 type checked struct {
 	mu   sync.Mutex
 	runs []run // byte ranges that neither overlap nor adjoin; the most recently extended range is last
+
+	writtenAt time.Time // of the last addWritten
 }
 
 // run is the byte range [from, to).
 type run struct{ from, to int64 }
 
-// evictableAfter is the time after an append from which the kernel may have written the page back, and evicted it.
+// evictableAfter is the time after a write from which the kernel may have written the page back, and evicted it.
 const evictableAfter = 2 * time.Second
 
 // maxRuns limits the verified byte ranges that a segment remembers. The appender and each independent reader need one.
@@ -41,6 +43,18 @@ func (c *checked) add(from, to int64) {
 		c.runs = slices.Delete(c.runs, 0, 1)
 	}
 	c.runs = append(c.runs, run{from, to})
+}
+
+// addWritten is add for bytes that this process has just written to the page cache.
+func (c *checked) addWritten(from, to int64, now time.Time) {
+	c.mu.Lock()
+	if now.Sub(c.writtenAt) > evictableAfter {
+		c.runs = nil // The write may have brought the last page back from the disk.
+	}
+	c.writtenAt = now
+	c.mu.Unlock()
+
+	c.add(from, to)
 }
 
 // from returns how many bytes from a position on are checked.

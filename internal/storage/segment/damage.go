@@ -166,7 +166,7 @@ func (s *segment) rebuildIndex(l *Log) error {
 	l.mu.Unlock()
 
 	s.checked.forget() // The rebuild brings unverified bytes into the page cache.
-	pages, err := index.Rebuild(l.head.Geometry, row.State, &s.log)
+	pages, err := index.Rebuild(l.head.Geometry, row.State, s)
 
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

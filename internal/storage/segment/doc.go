@@ -18,6 +18,7 @@
 //   - A block is a run of consecutive batches that one checksum covers. The open block is the one that appends extend.
 //   - A segment index is stored in pages, in a .seal file. It lists a mark for each block: the offset, byte position
 //     and running checksum at a boundary between batches.
+//   - A tail is the end of a segment that is in memory only, because it is too small to be worth a write.
 //   - A row is a segment's entry in the manifest.
 //   - A salvaged segment was already corrupt when package migrate indexed it (manifest.Salvage).
 //   - An opaque batch is intact, but its records can't be decoded.
@@ -32,9 +33,10 @@
 //
 //   - log.go: the Log and its locks; segment.go: one segment and its files; open.go: startup
 //   - append.go: appends and extents; roll.go: segment rolling; flush.go: checkpoints
+//   - tail.go: the batches that are not written yet; writeback.go: their way to the disk
 //   - reader.go: verified reads of batches; damage.go: the handling of a corrupt block or page
 //   - read.go: fetches; span.go: zero-copy fetches; measure.go: the bytes available to a waiting fetch
-//   - cursors.go: the positions of recent fetches; checked.go: the verified byte ranges; recent.go: shared tail reads
+//   - cursors.go: the positions of recent fetches; checked.go: the verified byte ranges
 //   - lookup.go: lookups of timestamps and aborted transactions
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair

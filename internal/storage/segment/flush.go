@@ -31,8 +31,8 @@ type Checkpoint struct {
 // The manifest's start and end offsets may lie above those of the applied state, because appends and catch-ups do not
 // wait for a flush. Everything in the manifest is committed, so a replay skips what the log has already.
 //
-// A flush needs no space: on a full disk the pages of segment indexes stay in memory. So retention can always free
-// space. A *files.DamageError says that the directory is lost.
+// A flush needs space only for the tails, and may be repeated if the disk is too full for them. The pages of segment
+// indexes stay in memory on a full disk. A *files.DamageError says that the directory is lost.
 func (l *Log) Flush() (*Checkpoint, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -156,11 +156,60 @@ func (f *flush) collect() {
 	}
 }
 
+// prepare takes a manifest, and writes the tails that it covers.
+func (f *flush) prepare() error {
+	l := f.log
+	for { // Each round after the first follows the rescue of another segment's tail.
+		f.collect()
+		s, err := f.writeTails()
+		if err == nil {
+			return nil
+		}
+		f.postpone()
+
+		corrupt := s.hasFile() && l.flag(s, err)
+		if corrupt {
+			err = s.rescueTail(l)
+		}
+		if errors.Is(err, ErrReplaced) {
+			return &files.DamageError{File: l.dir, Reason: "directory is missing", Err: err}
+		}
+		if err != nil {
+			return l.fail(err)
+		}
+	}
+}
+
+// writeTails writes the tails of the dirty segments. With an error it returns the segment at which it has stopped.
+func (f *flush) writeTails() (*segment, error) {
+	for _, s := range f.dirty {
+		if err := s.writeTail(f.log); err != nil {
+			return s, err
+		}
+	}
+	return nil, nil
+}
+
+// postpone leaves the work that collect has gathered to the next call of it.
+func (f *flush) postpone() {
+	l := f.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, s := range f.dirty {
+		s.dirty = true
+	}
+	l.newNames = l.newNames || f.newNames
+	*f = flush{log: l}
+}
+
 // run takes the manifest, and syncs what it lists: first the .log files, then the segment indexes, and last the names
 // of new files.
 func (f *flush) run() error {
 	l := f.log
-	f.collect()
+	if err := f.prepare(); err != nil {
+		return err
+	}
 
 	for _, s := range f.dirty {
 		err := s.flushLog(l)

@@ -10,13 +10,15 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/buffer"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// Env is what a log needs from its node and its partition. Only IO may be nil.
+// Env is what a log needs from its node and its partition. Only Buffer and IO may be nil.
 type Env struct {
 	Files  *files.Cache
+	Buffer *buffer.Pool // the memory for batches that are not written yet (tail.go)
 	IO     *iosched.Owner
 	Clock  clock.Clock
 	Logger *slog.Logger
@@ -34,7 +36,7 @@ type Env struct {
 // After any other failed write or sync the log has failed: appends and flushes keep returning that
 // *files.IOError, and reads continue.
 //
-// Lock order: segment.rebuildMu, flushMu, appendMu, mu. mu is never held across I/O.
+// Lock order: segment.rebuildMu, flushMu, appendMu, tailMu, mu. mu is never held across I/O.
 type Log struct {
 	env     Env
 	dir     string
@@ -46,6 +48,8 @@ type Log struct {
 
 	appendMu   sync.Mutex // held while the active segment grows or ends
 	linkWarned bool       // a failure to hard-link an extent has been logged
+
+	tailMu sync.Mutex // held while a segment's tail is written
 
 	mu        sync.RWMutex // guards the remaining fields
 	cfg       Config
@@ -68,6 +72,7 @@ type State struct {
 	Start, End int64 // the offsets [Start, End) may be read; a batch may begin before Start
 	ClosedEnd  int64 // where the active segment begins, or End
 	LastBase   int64 // where the last segment begins, active or not; 0 without segments
+	Buffered   bool  // the last batch is in memory only
 	manifest.Cleaning
 	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this offset may be reported to other
 	// replicas, because they use it to decide which tombstones to remove.
@@ -98,6 +103,7 @@ func (l *Log) State() State {
 	}
 	if n := len(l.segs); n > 0 {
 		st.LastBase = l.segs[n-1].row.Base
+		st.Buffered = l.segs[n-1].buffered()
 	}
 	return st
 }

@@ -145,6 +145,7 @@ type replica struct {
 	fs     vfs.FS
 	path   string
 	config Config
+	buffer *Buffer // nil: every append is written
 }
 
 var ids atomic.Uint64
@@ -183,6 +184,7 @@ func (r *replica) restartWith(m *manifest.Manifest) *replica {
 	env := Env{
 		Files: files.NewCache(cmp.Or[vfs.FS](r.fs, r.disk), 16), Clock: r.clock, Logger: slog.New(slog.DiscardHandler),
 		NewID: func() uint64 { return ids.Add(1) }, Changed: func() { r.changed.Store(true) },
+		Buffer: r.buffer,
 	}
 	r.Log = must(Open(env, cmp.Or(r.path, dir), cmp.Or(r.config, small), m))
 	return r

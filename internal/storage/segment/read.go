@@ -20,8 +20,6 @@ type Request struct {
 	// Reserve, if it is not nil, is called with the size of a first batch above MaxBytes, before that is read into
 	// memory. If it returns false, the response has no batch. It must not wait.
 	Reserve func(bytes int) bool
-	// Recent, if it is not nil, may supply the batches instead of the file, and keeps them for other readers.
-	Recent *Recent
 }
 
 // Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
@@ -130,7 +128,7 @@ func (r *reader) remember(from index.Mark) {
 // reload them from the disk, and its read-ahead would make further bytes look cached and verified to the next fetch.
 func (r *reader) noticeEviction() {
 	const pageBytes = 4 << 10 // A consumer at the end of a busy log reads less, and is spared the system call.
-	verified := r.seg.checked.from(r.at.Pos)
+	verified := min(r.seg.checked.from(r.at.Pos), r.fileEnd()-r.at.Pos)
 	if verified < pageBytes {
 		return
 	}
@@ -303,44 +301,18 @@ func (f *fetch) deliver(ends []index.Mark) (err error) {
 // copyBatches reads the batches up to the last of ends, or up to a corrupt block.
 func (f *fetch) copyBatches(ends []index.Mark) (err error) {
 	r := &f.reader
-	err = f.readShared(ends)
+	from := r.at.Pos
+	f.out, err = r.readTo(f.out, ends)
 	if len(f.out) == 0 {
 		return err
 	}
+	r.seg.checked.add(from, r.at.Pos)
 
 	f.next = r.at.Offset
 	if r.done() { // The segment may end in a gap.
 		for h := range batchesOf(f.out) {
 			f.next = h.LastOffset() + 1
 		}
-	}
-	return err
-}
-
-// readShared is reader.readTo into the empty f.out. It takes the batches from f.Recent if another reader has left them there.
-func (f *fetch) readShared(ends []index.Mark) (err error) {
-	r := &f.reader
-	from := r.at.Pos
-	end := ends[len(ends)-1]
-
-	slot := f.Recent.slotFor(r, end.Pos-from)
-	if slot != nil {
-		var found bool
-		f.out, found = slot.appendTo(f.out, r.seg, from, end.Pos)
-		if found {
-			r.at = end
-			return nil
-		}
-	}
-
-	f.out, err = r.readTo(f.out, ends)
-	if len(f.out) == 0 {
-		return err
-	}
-
-	r.seg.checked.add(from, r.at.Pos)
-	if slot != nil {
-		slot.store(r.seg, from, f.out)
 	}
 	return err
 }

@@ -154,7 +154,7 @@ func (r *reader) verify(c *index.Checker, each func(piece []byte)) error {
 
 		for pos := from; pos < c.To.Pos; pos += PieceBytes {
 			piece := buf[:min(c.To.Pos-pos, PieceBytes)]
-			if err := r.seg.log.ReadFull(piece, pos); err != nil {
+			if err := r.seg.readFull(piece, pos); err != nil {
 				return err
 			}
 			if err := c.Add(piece); err != nil {
@@ -174,20 +174,25 @@ func (r *reader) verify(c *index.Checker, each func(piece []byte)) error {
 	return nil
 }
 
-// tailBytes is the size of a segment's end that is read without a look at the page cache. It is nearly always cached, and
-// otherwise takes one small operation.
-const tailBytes = 32 << 10
+// fileEnd returns how many of the reader's bytes are in the file. The others are in the segment's tail.
+func (r *reader) fileEnd() int64 { return min(r.index.End.Pos, r.seg.tail.Start()) }
 
-// readFull fills b from a position of the segment's file. Bytes that are not cached come through the I/O scheduler.
+// lastBytes is the size of a segment's end that is read without a look at the page cache. It is nearly always cached, and
+// otherwise takes one small operation.
+const lastBytes = 32 << 10
+
+// readFull fills b from a position of the segment. Bytes that are not cached come through the I/O scheduler.
 func (r *reader) readFull(b []byte, pos int64) error {
-	return r.scheduled(pos, pos+int64(len(b)), func() error { return r.seg.log.ReadFull(b, pos) })
+	return r.scheduled(pos, pos+int64(len(b)), func() error { return r.seg.readFull(b, pos) })
 }
 
-// scheduled calls read, which reads the bytes [pos, end) of the segment's file, when it is their turn.
+// scheduled calls read, which reads the bytes [pos, end) of the segment, when it is their turn.
 func (r *reader) scheduled(pos, end int64, read func() error) error {
-	if r.log.env.IO == nil || pos >= r.index.End.Pos-tailBytes {
+	fileEnd := r.fileEnd()
+	if r.log.env.IO == nil || pos >= fileEnd || pos >= r.index.End.Pos-lastBytes {
 		return read()
 	}
+	end = min(end, fileEnd)
 
 	f, err := r.seg.log.Acquire(false)
 	if err != nil {
@@ -205,7 +210,7 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 		return read()
 	}
 
-	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, r.index.End.Pos, read)
+	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, fileEnd, read)
 	if cold {
 		r.seg.checked.forgetWithin(end, end+iosched.ReadAhead)
 	}
@@ -218,7 +223,7 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 // The look at the page cache takes up to 65 µs, so it is only done for a reader that approaches another one's bytes.
 // Bytes that have been verified do not set off a read-ahead, because the kernel does that at their first read.
 func (r *reader) noticeEvictionAhead(f vfs.File, pos, end int64) {
-	limit := min(end+iosched.ReadAhead, r.index.End.Pos)
+	limit := min(end+iosched.ReadAhead, r.fileEnd())
 	for _, ahead := range r.seg.checked.between(pos, limit) {
 		if !vfs.Resident(f, ahead.from, ahead.to-ahead.from) {
 			r.seg.checked.forgetWithin(ahead.from, ahead.to)

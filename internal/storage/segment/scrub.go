@@ -93,12 +93,14 @@ func (c *Scrubber) beginSegment(v view) error {
 	c.uncached = s.row.Closed
 	l.mu.RUnlock()
 
-	size, err := statLog(s, r.index.End.Pos)
-	if err == nil || size > 0 {
-		s.log.CloseIdle()
-	}
-	if err != nil {
-		return r.classifyError(err)
+	if s.hasFile() {
+		size, err := statLog(s, r.fileEnd())
+		if err == nil || size > 0 {
+			s.log.CloseIdle()
+		}
+		if err != nil {
+			return r.classifyError(err)
+		}
 	}
 
 	// The files may have been restored, so a rebuild that has failed is worth another attempt.

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/buffer"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
@@ -23,6 +24,9 @@ type segment struct {
 	log     files.Slot // the .log file
 	created time.Time  // when this process made or found it
 	checked checked    // has its own lock
+
+	tail       buffer.Tail                 // the last bytes, which are not in the .log file yet
+	beforeTail atomic.Pointer[index.State] // the row's state at the start of a tail that is not empty
 
 	resumed bool        // an earlier process has begun its open block; guarded by Log.appendMu
 	refuted atomic.Bool // a repair that reused salvaged blocks did not match the stored checksum
@@ -148,11 +152,12 @@ func (s *segment) time() int64 {
 	return s.row.End.Time
 }
 
-// forget closes the files permanently. It returns the .log file if nothing uses it.
+// forget closes the files permanently, and gives up the tail. It returns the .log file if nothing uses it.
 func (s *segment) forget() []files.OldFile {
+	s.tail.Abandon()
 	s.indexFile.Forget()
 	unused := s.log.Forget()
-	if !unused {
+	if !unused || !s.hasFile() {
 		return nil
 	}
 	return []files.OldFile{s.log.Old()}

@@ -24,7 +24,7 @@ const (
 // records, and keeps the file open until Release, also if the segment is deleted meanwhile. One goroutine uses it.
 //
 // A Span never yields a byte that was not verified. Bytes that this process has verified, and that are still in the
-// page cache, need nothing more. Others are verified in windows, which are read through the I/O scheduler. A window may
+// page cache or in the segment's tail, need nothing more. Others are verified in windows, which are read through the I/O scheduler. A window may
 // be evicted before a slow client has read it, so the Span keeps a checksum for each of its pieces.
 //
 // An error means that the rest of the batches can't be delivered. If the cause is corruption, the segment is flagged,
@@ -34,7 +34,7 @@ type Span struct {
 	Verifying func(read func() error) error
 
 	reader reader   // its position is the start of the present window
-	file   vfs.File // pinned
+	file   vfs.File // pinned; nil until the span has bytes in it
 	pos    int64    // the next byte to deliver
 	small  bool     // it had less than MinSpan bytes, which are always verified
 
@@ -48,7 +48,7 @@ func newSpan(r *reader, ends []index.Mark) (*Span, error) {
 		return nil, ErrNoSpan // Only a read can stop before the corrupt block.
 	}
 
-	file, err := r.seg.log.Pin(r.log.env.Clock.Now())
+	err := r.seg.log.Pin(r.log.env.Clock.Now())
 	if errors.Is(err, files.ErrPins) {
 		return nil, ErrNoSpan
 	}
@@ -56,10 +56,31 @@ func newSpan(r *reader, ends []index.Mark) (*Span, error) {
 		return nil, r.classifyError(err)
 	}
 
-	s := &Span{reader: *r, file: file, pos: r.at.Pos, windows: windowEnds(r.at.Pos, ends)}
+	s := &Span{reader: *r, pos: r.at.Pos, windows: windowEnds(r.at.Pos, ends)}
+	if r.seg.hasFile() {
+		if err := s.open(); err != nil {
+			s.Release()
+			return nil, r.classifyError(err)
+		}
+	}
+
 	s.small = s.Len() < MinSpan
 	s.reader.index = index.Index{State: index.State{End: r.index.End}} // The index's pages need not stay in memory.
 	return s, nil
+}
+
+// open opens the file, unless the span has it already. The pin keeps it open.
+func (s *Span) open() (err error) {
+	if s.file != nil {
+		return nil
+	}
+
+	slot := &s.reader.seg.log
+	s.file, err = slot.Acquire(false)
+	if err == nil {
+		slot.Release()
+	}
+	return err
 }
 
 // windowEnds divides the blocks from the position start on into windows, and returns the ends of these.
@@ -95,15 +116,18 @@ func (s *Span) Send(socket uintptr) (int64, error) {
 	return sent, err
 }
 
-// trusted returns how many of the next n bytes are verified and have stayed in the page cache since.
+// trusted returns how many of the next n bytes of the file are verified and have stayed in the page cache since.
 func (s *Span) trusted(n int64) int64 {
 	if s.small {
 		return 0 // A file's last pages may have come back from the disk unnoticed.
 	}
 
 	checked := &s.reader.seg.checked
-	n = min(n, checked.from(s.pos))
-	if n > 0 && !vfs.Cached(s.file, s.pos, n) {
+	n = min(n, checked.from(s.pos), s.reader.fileEnd()-s.pos)
+	if n <= 0 || s.open() != nil { // After an error the bytes are read, and that read reports it.
+		return 0
+	}
+	if !vfs.Cached(s.file, s.pos, n) {
 		checked.forget()
 		return 0
 	}
@@ -145,13 +169,16 @@ func (s *Span) AppendNext(b []byte) ([]byte, error) {
 
 // readTrusted fills b with the next bytes if they need no verification, and reports whether it has done so.
 func (s *Span) readTrusted(b []byte) bool {
-	size := int64(len(b))
-	if s.trusted(size) < size {
+	inFile := s.reader.seg.tail.Read(b, s.pos)
+	if inFile == 0 {
+		return true
+	}
+	if s.trusted(int64(inFile)) < int64(inFile) {
 		return false
 	}
 
-	n, _ := s.file.ReadAt(b, s.pos) // After an error the bytes are read again, and that read reports it.
-	return n == len(b)
+	n, _ := s.file.ReadAt(b[:inFile], s.pos) // After an error the bytes are read again, and that read reports it.
+	return n == inFile
 }
 
 func (s *Span) verifying(read func() error) error {
@@ -191,8 +218,8 @@ func (s *Span) readPiece(piece []byte, from int64) error {
 // Verify reads and checks the batches of a span that has not been begun, for a caller that will copy them at once. They
 // then come from the page cache.
 func (s *Span) Verify() error {
-	size := int64(s.Len())
-	if s.trusted(size) == size {
+	inFile := min(int64(s.Len()), s.reader.fileEnd()-s.pos)
+	if s.trusted(inFile) >= inFile {
 		return nil
 	}
 

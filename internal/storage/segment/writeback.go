@@ -1,19 +1,33 @@
 package segment
 
 import (
+	"errors"
+	"io/fs"
+
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 )
 
-// Appends only reach the page cache. A sync would hand all of them to the disk at once, and commits would wait behind
-// them. So they are written back in pieces first.
+// Appends reach only a tail or the page cache. A sync would hand all of them to the disk at once, and commits would wait
+// behind them. So they are written back in pieces first.
 
-// Writeback writes the appended bytes to the disk, so that the next Flush finds little to do. It guarantees nothing. If
-// unread is true, it also drops from the page cache the bytes that earlier calls have covered.
+// Writeback writes the appended bytes to the disk, so that the next Flush finds little to do. It guarantees nothing: that
+// Flush reports any error. If unread is true, it also drops from the page cache the bytes that earlier calls have covered.
 func (l *Log) Writeback(class iosched.Class, unread bool) {
 	l.mu.RLock()
 	s := active(l.segs)
+	first := len(l.segs)
+	for first > 0 && l.segs[first-1].dirty {
+		first--
+	}
+	dirty := l.segs[first:]
 	l.mu.RUnlock()
+
+	for _, d := range dirty {
+		if err := d.writeTail(l); !errors.Is(err, fs.ErrNotExist) { // That says that the segment has been deleted.
+			_ = l.fail(err)
+		}
+	}
 	if s == nil {
 		return
 	}
@@ -52,7 +66,8 @@ func (s *segment) takeUnwritten(l *Log, unit int64) (from, to int64, shared bool
 	defer l.mu.Unlock()
 
 	from = s.writtenBack
-	s.writtenBack = max(from, s.row.End.Pos/unit*unit)
+	inFile := min(s.row.End.Pos, s.tail.Start())
+	s.writtenBack = max(from, inFile/unit*unit)
 	return from, s.writtenBack, s.extent != nil
 }
 

@@ -63,6 +63,21 @@ func (w *writer) add(h record.Header, batch []byte, newest int64) error {
 	return w.spill()
 }
 
+// copy writes one segment with the offsets [base, end), from intact batches.
+func (w *writer) copy(batches []byte, base, end int64) error {
+	if err := w.begin(base); err != nil {
+		return err
+	}
+
+	for h, b := range batchesOf(batches) {
+		newest, _ := index.Newest(h, b, true) // A later lookup or compaction pass reports unreadable records.
+		if err := w.add(h, b, newest); err != nil {
+			return err
+		}
+	}
+	return w.end(end)
+}
+
 // spill writes buf to the file, and writes these bytes back to the disk at once. Otherwise the write-ahead log would
 // have to wait behind the sync of a whole segment.
 func (w *writer) spill() error {

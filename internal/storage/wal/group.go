@@ -122,6 +122,7 @@ type written struct {
 	pin     uint32 // the oldest file that a replay of the group needs
 	hinted  uint32 // the file for which OnPinned was called last
 	cpBytes int    // size of the checkpoint's state
+	copied  int64  // bytes of entries that were carried forward since the checkpoint's index last changed
 }
 
 // counter numbers a group's records. A removed group's tombstone keeps it, in case the group is

@@ -9,12 +9,17 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
 // The log frees its files oldest first. A file is needed while a group has live records in it: its
 // latest checkpoint or hard state, or entries above the checkpoint. A few such groups would keep
 // all later files, too. So, near the size limit, the live records of small groups are copied to the
 // end of the log, which carries them forward, and larger groups are asked for a checkpoint.
+//
+// A checkpoint costs a partition a write and a sync of its own, and a copy only its bytes. But copies repeat, and the
+// entries of a quiet group lie far apart. So a small group is asked too, if its copies have cost as much as that write,
+// or if the writer would have to wait for the disk to read its entries.
 
 const (
 	// carryMax limits the live bytes of a group that is carried forward, because the copy holds all of them in memory.
@@ -22,6 +27,8 @@ const (
 	carryMax = 64 << 20
 	// carryOverhead is about how many bytes a carried-forward group takes besides its checkpoint's state and its entries.
 	carryOverhead = 3 * recordSize
+	// mostCopies limits the entries that are copied for one checkpoint of a group, in multiples of Limits.SmallCarry.
+	mostCopies = 4
 	// scansPerFile is how often planCarry examines the groups while one file is written.
 	scansPerFile = 16
 )
@@ -211,14 +218,15 @@ func (l *Log) planCarry() []carried {
 	limits := &l.opt.Limits
 	var plan []carried
 	var planBytes int64
+	cold := !vfs.Resident(p.oldest.f, 0, p.oldest.end.Load())
 	for _, g := range l.groupsPinning(p.oldest.seq) {
 		g.mu.Lock()
 		liveBytes := g.liveBytes(p.carryLimit)
-		large := liveBytes > limits.SmallCarry && g.damage == nil
+		costly := g.costlyToCarry(liveBytes, cold)
 		g.mu.Unlock()
-		if large {
+		if costly {
 			g.hintPinned(p.oldest.seq)
-			if liveBytes > p.carryLimit {
+			if liveBytes > p.carryLimit || p.carryLimit == limits.SmallCarry {
 				continue
 			}
 		}
@@ -239,6 +247,18 @@ func (l *Log) planCarry() []carried {
 
 	l.wr.scanned = l.wr.end
 	return plan
+}
+
+// costlyToCarry reports whether a checkpoint is the cheaper way for the group to leave the oldest file. cold says that
+// this file is not in the page cache. mu must be held.
+func (g *Group) costlyToCarry(liveBytes int64, cold bool) bool {
+	if g.damage != nil {
+		return false
+	}
+
+	small := g.log.opt.Limits.SmallCarry
+	needsDisk := cold && g.cp.Index+1 < g.tailFirst()
+	return liveBytes > small || g.written.copied > mostCopies*small || needsDisk
 }
 
 // hintPinned asks for a checkpoint that makes file seq unneeded, once for each file.

@@ -31,6 +31,9 @@ func (g *Group) publish(it *item, locs []loc) {
 	}
 
 	if it.kind == KindFullBegin {
+		for _, c := range locs {
+			g.written.copied += c.bytes() + recordSize
+		}
 		g.raiseFirst(g.locFirst) // the entries below the checkpoint were not carried forward
 	}
 	g.written.pin = g.needs()
@@ -38,6 +41,9 @@ func (g *Group) publish(it *item, locs []loc) {
 
 // setCheckpoint records the checkpoint of an item that has been written.
 func (w *written) setCheckpoint(it *item) {
+	if it.cp.Index != w.cpIndex {
+		w.copied = 0
+	}
 	w.cpPos = it.cpPos
 	w.cpIndex = it.cp.Index
 	w.cpBytes = it.cp.size()

@@ -162,7 +162,7 @@ func TestPinsHoldHalfOfTheFiles(t *testing.T) {
 	for range 2 {
 		var held []*Slot
 		for _, s := range slices.Repeat(n.slots, 100) {
-			_, err := s.Pin(time.Now())
+			err := s.Pin(time.Now())
 			if err == nil {
 				held = append(held, s)
 			} else if !errors.Is(err, ErrPins) {
@@ -181,7 +181,7 @@ func TestPinsHoldHalfOfTheFiles(t *testing.T) {
 
 func TestAJumpOfTheWallClockDoesNotFreeAFileThatIsBeingSent(t *testing.T) {
 	s := newNode().write(1).slots[0]
-	_, err := s.Pin(time.Now())
+	err := s.Pin(time.Now())
 	check(err)
 	s.Unpin(time.Now())
 	if sent := s.Old().Sent; !strings.Contains(sent.String(), " m=") {

@@ -2,45 +2,36 @@ package files
 
 import (
 	"errors"
+	"io/fs"
 	"time"
-
-	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
 // ErrPins says that half of the files that may be open are pinned already.
 var ErrPins = errors.New("files: too many files are being sent to clients")
 
-// Pin is like Acquire for a file of which a part will be sent to a client, which may be slow. The file stays open until
-// Unpin, also if its segment is deleted meanwhile. Any number of pins of one file count as one. Errors are ErrPins and
-// those of Acquire.
-func (s *Slot) Pin(now time.Time) (vfs.File, error) {
-	file, err := s.Acquire(false)
-	if err != nil {
-		return nil, err
-	}
-
-	admitted := s.addPin()
-	if !admitted {
-		s.Release()
-		return nil, ErrPins
-	}
-	s.NoteSent(now)
-	return file, nil
-}
-
-func (s *Slot) addPin() bool {
+// Pin is for a file of which a part will be sent to a client, which may be slow. Once the file is open it stays so until
+// Unpin, also if its segment is deleted meanwhile. It need not exist yet. Any number of pins of one file count as one. The
+// error is ErrPins, or matches fs.ErrNotExist if the segment has been deleted.
+func (s *Slot) Pin(now time.Time) error {
 	f := s.files
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
+	if s.gone && s.file == nil {
+		return &IOError{Op: "open", File: s.Path(), Err: fs.ErrNotExist}
+	}
 	if s.pins == 0 {
 		if f.pinned >= f.maxOpen/2 {
-			return false
+			return ErrPins
 		}
 		f.pinned++
 	}
+
+	s.unlink()
 	s.pins++
-	return true
+	s.refs++
+	s.NoteSent(now)
+	return nil
 }
 
 // Unpin ends the use that Pin began.
