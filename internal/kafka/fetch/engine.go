@@ -61,10 +61,6 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 		return resp
 	}
 
-	if p.session != nil {
-		growStack(0)
-	}
-
 	op := e.newOp(rc, req, p)
 	op.run(ctx, p.parts)
 	op.reportLeaderEnds()
@@ -72,15 +68,4 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
 	op.respond(resp)
 	return resp
-}
-
-// growStack gives the goroutine, which is new for most requests, the 16 KiB of stack that a read of the log needs. Otherwise
-// the stack is doubled twice while it has many frames to adjust, which takes a quarter of the time of a small fetch. Only
-// fetches in sessions call it, whose number is limited, because they keep the memory while they wait.
-//
-//go:noinline
-func growStack(index int) byte {
-	var frame [9 << 10]byte
-	frame[index] = 1 // The variable index keeps the compiler from removing the array.
-	return frame[0]
 }

@@ -16,7 +16,7 @@ func (c *conn) finishInOrder(req pending, quick bool) {
 	case finishNow:
 		c.finish(req)
 	case startWriter:
-		c.writer.Go(c.finishQueued)
+		c.server.writers.start(c.server.ctx, c)
 	case leaveToWriter:
 	}
 }

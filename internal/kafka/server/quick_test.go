@@ -38,7 +38,27 @@ func TestQuickRequestsNeedNoSecondGoroutine(t *testing.T) {
 	for _, nc := range conns {
 		answer(t, nc)
 	}
-	poll.Until(t, bound, "the writers have gone", func() bool { return runtime.NumGoroutine()-before <= n })
+	poll.Until(t, bound, "the writers are idle", func() bool {
+		return runtime.NumGoroutine()-before-int(s.writers.idle.Load()) <= n
+	})
+}
+
+func TestABurstLeavesFewIdleWriters(t *testing.T) {
+	e := newEcho()
+	s := start(t, e, nil)
+	before := runtime.NumGoroutine()
+
+	conns := make([]net.Conn, 2*mostIdleWriters)
+	for i := range conns {
+		conns[i] = dial(t, s)
+		send(t, conns[i], request(1, 9, nil))
+	}
+	poll.Until(t, bound, "all wait", func() bool { return int(e.parked.Load()) == len(conns) })
+
+	e.Drain()
+	poll.Until(t, bound, "the other writers have ended", func() bool {
+		return runtime.NumGoroutine()-before <= len(conns)+mostIdleWriters
+	})
 }
 
 // A client that reads late gets all small answers complete and in order, and later ones too. The

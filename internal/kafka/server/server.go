@@ -208,6 +208,7 @@ type Server struct {
 	wg     sync.WaitGroup // accept loops and connections
 	// watcher runs watch, which ends with ctx.
 	watcher sync.WaitGroup
+	writers writers
 
 	mu        sync.Mutex
 	listeners []*boundListener
@@ -237,6 +238,7 @@ func New(cfg Config) (*Server, error) {
 		lightReserve:  semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
 		delayedBudget: semaphore.NewWatched(cfg.MaxDelayedBytes, cfg.Waits.Queue(waits.DelayedWrites)),
 		logins:        newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
+		writers:       writers{work: make(chan *conn)},
 		conns:         map[*conn]struct{}{},
 		perAddr:       map[string]int{},
 	}
@@ -345,6 +347,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.cancel()
 	s.watcher.Wait()
+	s.writers.all.Wait()
 	return err
 }
 
