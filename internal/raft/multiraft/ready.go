@@ -22,6 +22,9 @@ const readysPerTurn = 4
 func (d *driver) process() (more bool) {
 	for range readysPerTurn {
 		d.propose()
+		if d.sleep.Asleep() && d.busy() {
+			d.wake()
+		}
 		d.proposeConf()
 		d.proposeConfirm()
 		d.issueReads()

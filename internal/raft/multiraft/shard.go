@@ -25,7 +25,7 @@ type shard struct {
 	probe       stopwatch
 	ticks       atomic.Uint64 // includes the skipped ones
 	tickedAt    atomic.Int64  // the service's uptime at the last tick, in nanoseconds
-	allAsleep   atomic.Bool   // awake was empty at the end of the last step
+	allAsleep   atomic.Bool   // nothing needed ticks at the end of the last step
 	pausedNanos atomic.Int64  // nanoseconds in total; see PausedTime
 
 	// The remaining fields belong to Step.
@@ -164,7 +164,7 @@ func (sh *shard) Step() (more bool) {
 	sh.admission.Serve(sh.process)
 
 	sh.forgetCatchUp()
-	sh.allAsleep.Store(len(sh.awake) == 0)
+	sh.allAsleep.Store(len(sh.awake) == 0 && !sh.admission.HasWaiting())
 	sh.inbox.finish()
 	return sh.Ready()
 }
@@ -251,7 +251,7 @@ func (sh *shard) dispatch(ev *event) {
 
 	d.guard(func() {
 		d.handle(ev)
-		if d.sleep.Asleep() && (ev.kind == evMessage && quiet.Wakes(&ev.env) || d.busy()) {
+		if ev.kind == evMessage && quiet.Wakes(&ev.env) {
 			d.wake()
 		}
 	})

@@ -7,7 +7,7 @@ import (
 )
 
 // An idle Raft group sleeps (it is quiesced): its replicas get no ticks and send nothing, so that
-// it costs no CPU time. Any message, proposal or read wakes it, and so does the loss of a node
+// it costs no CPU time. Any message, admitted proposal or read wakes it, and so does the loss of a node
 // (peers.go).
 //
 // The leader decides. It puts the group to sleep once everything in its log has been committed and
@@ -49,8 +49,12 @@ func (d *driver) fallAsleep() {
 }
 
 // busy says whether the replica has anything under way for which it needs ticks.
+//
+// Proposals that wait for admission need none. If thousands of waiting groups were awake, their ticks and heartbeats would
+// slow down those that are admitted, and the work would grow with the square of their number.
 func (d *driver) busy() bool {
-	hasRequests := d.queue.Busy() || d.reads.Busy() || d.journal.HasCheckpoints()
+	proposes := d.queue.HasData() && !d.flow.Waits()
+	hasRequests := proposes || d.queue.Busy() || d.reads.Busy() || d.journal.HasCheckpoints()
 	catchesUp := d.catchUp.Busy() || d.followers.AwaitsSnapshot()
 	unfit := d.health() != leadership.Eligible
 	return hasRequests || catchesUp || unfit || d.lead.NeedsTicks(d.tickCount) || d.rn.HasReady()

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/quiet"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -316,5 +318,27 @@ func TestGroupsThatMustStayAwake(t *testing.T) {
 				t.Fatalf("term %d became %+v", term, now)
 			}
 		})
+	}
+}
+
+// Otherwise one record for each of many partitions would keep all of them awake until the last had its turn.
+func TestAGroupSleepsWhileItsProposalWaitsForAdmission(t *testing.T) {
+	c := newSleepers(t)
+	leader := c.fallAsleep()
+
+	sh := c.replica(leader).shard
+	stalled := &admission.Flow[*driver]{Topic: sh.drivers[0].flow.Topic}
+	sh.admission.Proposed(stalled, 1<<20, sh.now)
+
+	o := c.propose(leader, "a")
+	c.settle()
+	if o.done || c.asleep() != 3 {
+		t.Fatalf("the proposal is done: %v; %d of 3 replicas sleep", o.done, c.asleep())
+	}
+
+	c.clock.Advance(time.Second) // The stalled entry leaves the window.
+	c.tick(1)
+	if !o.done || o.err != nil || c.asleep() != 0 {
+		t.Fatalf("the proposal is done: %v, with %v; %d replicas sleep", o.done, o.err, c.asleep())
 	}
 }

@@ -108,9 +108,12 @@ func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
 	return false
 }
 
+// HasWaiting says whether a flow waits for its turn.
+func (q *Queue[T]) HasWaiting() bool { return q.waiting.Len() > 0 }
+
 // Serve calls propose for waiting flows, in turn, until the window is full. During that call the flow is admitted once.
 func (q *Queue[T]) Serve(propose func(T)) {
-	for q.waiting.Len() > 0 {
+	for q.HasWaiting() {
 		if q.full() {
 			probeFull.Reached()
 			q.window.full = true

@@ -81,9 +81,9 @@ func (q *Queue) HasChange() bool { return len(q.changes) > 0 }
 // ConfirmDue says whether an empty entry is requested, and the previous one has its index.
 func (q *Queue) ConfirmDue() bool { return len(q.confirms) > 0 && q.proposedConfirm == nil }
 
-// Busy says whether the queue has a request of any kind.
+// Busy says whether the queue has a request that HasData does not report.
 func (q *Queue) Busy() bool {
-	return q.HasData() || q.HasChange() || len(q.confirms) > 0 || q.awaitsIndex()
+	return q.HasChange() || len(q.confirms) > 0 || q.awaitsIndex()
 }
 
 func (q *Queue) awaitsIndex() bool {
