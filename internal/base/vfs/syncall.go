@@ -24,6 +24,24 @@ func SyncAll(files []File) error {
 	return errors.Join(errs...)
 }
 
+// SyncDirs is FS.SyncDir for several directories, and joins the errors. Those of the operating system are synced at the
+// same time, because ext4 commits its journal for each sync that it can't join to another.
+func SyncDirs(fsys FS, dirs []string) error {
+	_, concurrent := fsys.(OS)
+	errs := make([]error, len(dirs))
+
+	var wg sync.WaitGroup
+	for i, dir := range dirs {
+		if concurrent && i < len(dirs)-1 {
+			wg.Go(func() { errs[i] = fsys.SyncDir(dir) })
+		} else {
+			errs[i] = fsys.SyncDir(dir)
+		}
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
 // Together calls do with the index of each file, and waits for all calls. The files must belong to
 // one FS. For operating system files the calls run concurrently, limited by the argument most. On a
 // simulated disk they run sequentially, because their order decides which one fails.

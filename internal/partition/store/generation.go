@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
-	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
@@ -118,9 +117,6 @@ func (s *Store) OpenLog(m *manifest.Manifest, cfg segment.Config) (*Generation, 
 	if err != nil {
 		return nil, err
 	}
-	if len(m.Rows) > 0 && len(l.Damage()) == 0 {
-		s.namesDurable = true // the flush that produced m has synced the directories
-	}
 	return &Generation{Log: l, Number: m.Generation}, nil
 }
 
@@ -131,15 +127,6 @@ func (s *Store) Flush(g *Generation) (*Flushed, error) {
 	point, err := g.Log.Flush()
 	if err != nil {
 		return nil, err
-	}
-	if topic := filepath.Dir(s.cfg.Dir); len(point.Rows) > 0 && !s.namesDurable {
-		for _, dir := range []string{topic, filepath.Dir(topic)} { // Log.Flush has synced the partition's directory
-			err := s.cfg.Env.IO.Do(iosched.Flush, 0, func() error { return s.cfg.FS.SyncDir(dir) })
-			if err != nil {
-				return nil, files.WrapSync(dir, err)
-			}
-		}
-		s.namesDurable = true
 	}
 	m := point.Manifest
 	m.Doubtful = s.cfg.Doubtful()

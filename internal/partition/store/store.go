@@ -53,12 +53,13 @@ type Store struct {
 	staged   *Generation // complete and durable, waits for Install
 	stagedAt time.Time
 	retired  []*Generation // replaced or given up, to be closed and removed
-
-	namesDurable bool // the names of the directories above the generations are durable; the manager's step alone uses it
 }
 
 // New returns a store without an open generation.
-func New(cfg Config) *Store { return &Store{cfg: cfg} }
+func New(cfg Config) *Store {
+	cfg.Env.NewParents = 2 // the directories of the partition and of its topic
+	return &Store{cfg: cfg}
+}
 
 // Dir returns the partition's directory.
 func (s *Store) Dir() string { return s.cfg.Dir }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
@@ -236,14 +237,15 @@ func (f *flush) run() error {
 	return l.syncNames()
 }
 
-// syncNames makes the names of the log's files durable, and the first time also the name of its directory. flushMu is
-// held.
+// syncNames makes the names of the log's files durable, and the first time also those of the directories above them.
+// So an empty log costs no sync. flushMu is held.
 func (l *Log) syncNames() error {
-	err := l.syncDir(l.dir)
-	if err == nil && !l.parentSynced {
-		err = l.syncDir(filepath.Dir(l.dir))
+	dirs := []string{l.dir}
+	for !l.parentSynced && len(dirs) <= 1+l.env.NewParents {
+		dirs = append(dirs, filepath.Dir(dirs[len(dirs)-1]))
 	}
 
+	err := l.env.IO.Do(iosched.Flush, 0, func() error { return vfs.SyncDirs(l.env.Files.FS(), dirs) })
 	if errors.Is(err, fs.ErrNotExist) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -256,10 +258,6 @@ func (l *Log) syncNames() error {
 
 	l.parentSynced = true
 	return nil
-}
-
-func (l *Log) syncDir(dir string) error {
-	return l.env.IO.Do(iosched.Flush, 0, func() error { return l.env.Files.FS().SyncDir(dir) })
 }
 
 // store writes and syncs pages. If the segment index file is lost, store writes the pages to a new file, and the first

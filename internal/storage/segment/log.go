@@ -22,6 +22,8 @@ type Env struct {
 	IO     *iosched.Owner
 	Clock  clock.Clock
 	Logger *slog.Logger
+	// NewParents is how many directories above the log's own may not have a durable name yet.
+	NewParents int
 	// NewID returns a random number. It must be safe for concurrent use.
 	NewID func() uint64
 	// Changed asks for a Flush and a durable checkpoint, also if no entry was applied since the last
@@ -44,7 +46,7 @@ type Log struct {
 	opaque  struct{ next, count atomic.Int64 } // limits the warnings of noteOpaque
 
 	flushMu      sync.Mutex // held while syncing or deleting files
-	parentSynced bool       // the directory's own name is durable
+	parentSynced bool       // the names of the directory and of its new parents are durable
 
 	appendMu   sync.Mutex // held while the active segment grows or ends
 	linkWarned bool       // a failure to hard-link an extent has been logged
