@@ -30,7 +30,7 @@ func largeStateCluster(t *testing.T) *cluster {
 			c.leader.apply()
 		}
 	}
-	c.advance(10 * time.Second)
+	c.flushAll()
 	if n := len(encodedState(c.leader.p)); n < 4<<10 {
 		t.Fatalf("the state has %d bytes", n)
 	}
@@ -51,6 +51,21 @@ func (c *cluster) knowsAll(nd *node) {
 	nd.apply()
 	first.want(c.t, 3*largeProducers, nil)
 	last.want(c.t, 4*largeProducers-1, nil)
+}
+
+// A new replica ignores a snapshot from before it became a member, so it must not wait for the flush of a quiet partition.
+func TestASnapshotOfALargeStateAsksForANewerCheckpoint(t *testing.T) {
+	c := largeStateCluster(t)
+	c.fill(1)
+	c.elect(0, false)
+
+	_, _, _, err := c.leader.p.Snapshot()
+	must(t, err)
+	c.advance(10 * time.Second)
+
+	if index, _, _, err := c.leader.p.Snapshot(); err != nil || index != c.lastIndex() {
+		t.Errorf("the snapshot is at %d of %d: %v", index, c.lastIndex(), err)
+	}
 }
 
 // The state of all producers may be larger than a message. A follower that catches up gets the

@@ -21,11 +21,14 @@ func (p *Partition) Snapshot() (index, term uint64, data []byte, err error) {
 	}
 
 	cp, _, err := p.manager.cfg.Host.Checkpoint(p.logID) // from memory; the log has all entries after it
+	if cp.Index < applied.Index {
+		p.manager.markDirty(p) // A new replica ignores a snapshot from before it became a member.
+	}
+
 	switch {
 	case err != nil:
 		return 0, 0, nil, err
 	case len(cp.State) == 0:
-		p.manager.markDirty(p)
 		return 0, 0, nil, errors.New("partition: a large state has no checkpoint yet")
 	case len(cp.State) <= p.manager.cfg.Limits.SnapshotBytes:
 		return cp.Index, cp.Term, cp.State, nil
