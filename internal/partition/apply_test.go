@@ -148,7 +148,7 @@ func TestAChangedSegmentSizeHoldsForTheNextBatch(t *testing.T) {
 	c.cfg.Segment.SegmentBytes = 1
 	c.fillAll(3)
 	for i, nd := range c.nodes {
-		if n := len(logFiles(t, nd.p)); n != 4 {
+		if n := len(nd.rows()); n != 4 {
 			t.Errorf("node %d has %d segments, one and three of a batch each were expected", i, n)
 		}
 	}
@@ -182,7 +182,7 @@ func TestProducersAreForgottenByTheLeadersDecision(t *testing.T) {
 }
 
 func TestDiskFullInApplyUsesTheReserve(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	nd := c.leader
 	c.send(batchSpec{records: 2})

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"testing"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/state"
 )
@@ -38,7 +37,7 @@ func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 	check("killed and started again")
 	c.elect(1, false)
 	c.flow()
-	c.advance(time.Minute) // flushed
+	c.flushAll()
 	for _, nd := range c.nodes {
 		if st, err := state.Decode(nd.cp.State); err != nil || st.Producers.Get(7) == nil {
 			t.Fatalf("node %d: no checkpoint: %v", nd.id, err)

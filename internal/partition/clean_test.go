@@ -222,6 +222,7 @@ func TestCompactionCountsOnceItsCheckpointIsDurable(t *testing.T) {
 	c := compactedCluster(t)
 	l, f := c.nodes[0], c.nodes[1]
 	c.deleteKey("gone")
+	c.flushAll()
 	f.holdCP = true
 	for range 3 {
 		c.cleanedByAll()

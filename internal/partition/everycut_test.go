@@ -52,6 +52,8 @@ type solo struct {
 	self     uint64
 	limits   wal.Limits
 	geometry index.Geometry
+	buffers  buffering
+	busyFrom int64 // wal.Options.ExtentBytes
 	log      *wal.Log
 	m        *Manager
 	p        *Partition
@@ -80,6 +82,11 @@ func (h *history) now() logged { return h.states[len(h.states)-1] }
 
 func newSolo(t testing.TB, seed, self uint64, limits wal.Limits) *solo {
 	s := &solo{t: t, disk: vfs.NewMem(seed), self: self, limits: limits, history: history{states: []logged{{term: 1}}, committed: 1}}
+	s.buffers = drawBuffering(seed)
+	s.busyFrom = 1
+	if seed%7%3 == 2 { // Batches in extents are never buffered.
+		s.busyFrom = 1 << 30
+	}
 	if rng := rand.New(rand.NewPCG(seed, 8)); seed%3 > 0 {
 		s.geometry = index.Geometry{BlockBytes: 1 + rng.Int64N(600), PageEntries: 1 + rng.Int64N(3)}
 	}
@@ -106,7 +113,7 @@ func (s *solo) tryOpen(stopped func(error)) (err error) {
 	s.clk = clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	quiet := slog.New(slog.DiscardHandler)
 	if s.log, err = wal.Open(wal.Options{FS: s.disk, Dir: "/wal", Clock: s.clk, FileBytes: 64 << 10, MaxBytes: 256 << 10,
-		ExtentBytes: 1, Checksum: record.Checksum,
+		ExtentBytes: s.busyFrom, Checksum: record.Checksum,
 		Limits: s.limits, OnFatal: stopped}); err != nil {
 		return fmt.Errorf("opening the log: %w", err)
 	}
@@ -118,7 +125,10 @@ func (s *solo) tryOpen(stopped func(error)) (err error) {
 			return defaultTopicConfig(segment.Config{SegmentBytes: 3000, RetentionBytes: -1, RetentionAge: -1})
 		},
 		OnFatal: stopped, FreeReserve: s.freeReserve,
-		Limits: Limits{ExtentSegment: 1, MaintenanceInterval: time.Minute, FlushInterval: time.Hour, Seals: s.geometry},
+		Limits: Limits{
+			ExtentSegment: 1, MaintenanceInterval: time.Minute, FlushInterval: time.Hour, Seals: s.geometry,
+			BufferBytes: s.buffers.pool, PieceBytes: s.buffers.piece,
+		},
 	})
 	if err != nil {
 		return err
@@ -291,7 +301,7 @@ func (l logged) records(start int64, index uint64) (all []byte) {
 // records and no others.
 func (s *solo) check(disk *vfs.Mem, where string) {
 	s.t.Helper()
-	r := &solo{t: s.t, disk: disk, self: s.self, geometry: s.geometry, history: s.history}
+	r := &solo{t: s.t, disk: disk, self: s.self, geometry: s.geometry, buffers: s.buffers, busyFrom: s.busyFrom, history: s.history}
 	defer func() {
 		if s.t.Failed() {
 			s.t.Fatalf("%s", where)
@@ -467,6 +477,25 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 	}
 	if t.Logf("%d power cuts", total); total < 100*int(seeds.Count) {
 		t.Errorf("only %d power cuts", total)
+	}
+}
+
+// The same for a partition that is too quiet for extents, so that its batches are buffered.
+func TestThePowerMayFailAtEveryOperationOnBufferedRecords(t *testing.T) {
+	long.OneThread(t)
+	var buffered, written int
+	for _, seed := range []uint64{5, 2, 16, 23} { // They have no extents, and each has another buffering.
+		everyCut(t, seed, long.Or(12, 40), func(s *solo, rng *rand.Rand, where string) int {
+			if s.m.Buffered() > 0 {
+				buffered++
+			} else {
+				written++
+			}
+			return s.tryCuts(rng, where)
+		})
+	}
+	if buffered < 20 || written < 20 {
+		t.Errorf("only %d operations with buffered records, and %d without", buffered, written)
 	}
 }
 

@@ -50,6 +50,7 @@ func newTrial(t *testing.T, fixture, name string) *trial {
 	x := &trial{name: name, cluster: startCluster(t, 3, func(c *cluster) {
 		c.join = (&coordinator{number: 1}).join
 		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes, c.limits.Seals = 510, 200, tinySeals
+		drawBuffering(uint64(len(name))).set(&c.limits)
 		c.cfg.Compaction.Enabled = fixture == compactedLog || fixture == cleanedLog
 	})}
 	var extents []*extent.File

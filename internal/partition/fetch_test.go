@@ -354,7 +354,7 @@ type silent struct {
 func (s silent) ReadIndex(func(error)) { s.asked <- struct{}{} }
 
 func TestDeleteRecords(t *testing.T) {
-	c := newCluster(t, 3, nil)
+	c := newCluster(t, 3, unbuffered)
 	c.elect(0, false)
 	for range 40 {
 		c.send(batchSpec{records: 5, value: "0123456789012345678901234567890123456789"})

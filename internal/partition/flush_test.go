@@ -52,7 +52,7 @@ func TestFirstFlushMakesTheDirectoriesDurable(t *testing.T) {
 
 // A full disk has no room for the pages of a seal. The flush goes on without them.
 func TestAFlushNeedsNoRoom(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	nd := c.leader
 	c.fill(20)
@@ -72,7 +72,7 @@ func TestAFlushNeedsNoRoom(t *testing.T) {
 }
 
 func TestFlushIsPacedAndPinnedFlushesAtOnce(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	c.send(batchSpec{})
 	c.flow()

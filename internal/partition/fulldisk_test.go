@@ -17,7 +17,7 @@ func TestAFullDiskDuringARepairDoesNotStopTheNode(t *testing.T) {
 			c := newCluster(t, 2, nil)
 			c.elect(0, false)
 			c.fillAll(80)
-			c.advance(10 * time.Second)
+			c.flushAll()
 			bad := c.nodes[1]
 			full := bad.fs.Inject(vfs.Fault{Ops: vfs.OpWrite | vfs.OpCreate, Match: file, Skip: skip, Count: -1, Err: syscall.ENOSPC})
 			bad.damageAt(30)
@@ -68,7 +68,7 @@ func TestDeletingRecordsFreesAFullDisk(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	c.fillAll(200)
-	c.advance(10 * time.Second)
+	c.flushAll()
 	nd := c.leader
 	before := nd.fs.Used()
 	nd.fs.SetCapacity(before)
@@ -87,7 +87,7 @@ func TestDeletingRecordsFreesAFullDisk(t *testing.T) {
 // Two appliers find the disk full at the same time, and the other one frees the reserve. This one
 // has space then, too, and must not stop the node.
 func TestAnApplierUsesTheReserveThatAnotherHasFreed(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	nd := c.leader
 	nd.fs.SetCapacity(nd.fs.Used() + 1)
@@ -118,7 +118,7 @@ func TestARefusedWriteLeavesNoTraceInARepairedFile(t *testing.T) {
 		}
 		f := c.nodes[1]
 		f.apply()
-		c.advance(10 * time.Second)
+		c.flushAll()
 		f.clean()
 		full := f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log", Skip: skip, Err: syscall.ENOSPC})
 		f.damageAt(49) // with the gap in front of it, which the source fills with several files

@@ -127,6 +127,28 @@ func startCluster(t *testing.T, n int, change func(c *cluster)) *cluster {
 	return c
 }
 
+// unbuffered is for tests about files: each append reaches its file at once, and is flushed after a FlushInterval.
+func unbuffered(c *cluster) { c.limits.BufferBytes = 1 }
+
+// buffering is a choice of Limits.BufferBytes and Limits.PieceBytes.
+type buffering struct{ pool, piece int64 }
+
+// bufferings lead the small batches of the random tests through all states of a tail.
+var bufferings = []buffering{
+	{1 << 20, 256 << 10}, // Only a flush that is asked for writes them.
+	{1 << 20, 2 << 10},   // The larger ones are written through, and pieces fill.
+	{4 << 10, 16 << 10},  // The pool runs out, so that tails are written back.
+	{1 << 20, 8 << 10},   // All are buffered, and pieces fill.
+	{1, 256 << 10},       // None is buffered.
+}
+
+func drawBuffering(seed uint64) buffering { return bufferings[seed%uint64(len(bufferings))] }
+
+func (b buffering) set(l *Limits) {
+	l.BufferBytes = b.pool
+	l.PieceBytes = b.piece
+}
+
 func (c *cluster) stop() {
 	for _, nd := range c.nodes {
 		nd.stop()

@@ -397,6 +397,7 @@ func TestASourceThatIsLostDuringARepairCostsNoSoundRecord(t *testing.T) {
 	for _, full := range []string{"", "*.log"} {
 		for n := 1; ; n += 3 {
 			c := withHorizon(t)
+			c.flushAll()
 			answers := c.answerOnly(n)
 			bad := c.nodes[0]
 			if full != "" {

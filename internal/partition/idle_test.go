@@ -92,11 +92,11 @@ func idle(m *Manager, clk *clock.Sim, d time.Duration) (steps int) {
 	}
 }
 
-// An idle partition costs one step per maintenance, and no disk access.
+// Once it is flushed, an idle partition costs one step per maintenance, and no disk access.
 func TestIdlePartitionsCostNextToNothing(t *testing.T) {
 	const n = 300
 	m, clk, fs := idleManager(t, n)
-	idle(m, clk, 2*time.Minute) // what is left to flush
+	idle(m, clk, bufferedFor+n*time.Second) // what is left to flush
 	before := fs.Stats()
 	steps := idle(m, clk, 10*time.Minute)
 	after := fs.Stats()
@@ -106,6 +106,9 @@ func TestIdlePartitionsCostNextToNothing(t *testing.T) {
 	if before != after {
 		t.Errorf("idle partitions used the disk: %+v, then %+v", before, after)
 	}
+	if m.Buffered() != 0 {
+		t.Errorf("idle partitions hold %d bytes of memory", m.Buffered())
+	}
 	if clk.Pending() > 1 {
 		t.Errorf("%d timers", clk.Pending())
 	}
@@ -114,7 +117,7 @@ func TestIdlePartitionsCostNextToNothing(t *testing.T) {
 // BenchmarkIdleMinute measures the manager's work in one minute with 1,000 idle partitions.
 func BenchmarkIdleMinute(b *testing.B) {
 	m, clk, _ := idleManager(b, 1000)
-	idle(m, clk, 2*time.Minute)
+	idle(m, clk, bufferedFor+1000*time.Second)
 	b.ReportAllocs()
 	for b.Loop() {
 		idle(m, clk, time.Minute)

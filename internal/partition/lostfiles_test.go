@@ -25,7 +25,7 @@ import (
 func (c *cluster) loseFile(offset int64) int64 {
 	c.t.Helper()
 	nd := c.nodes[0]
-	c.advance(10 * time.Second)
+	c.flushAll()
 	name, _ := nd.position(offset)
 	bases := nd.bases(0, offset+1)
 	c.drop = nothing
@@ -160,7 +160,7 @@ func TestALostFileIsNoLogStartAfterACatchUp(t *testing.T) {
 			c.send(large)
 			c.flow()
 		}
-		c.advance(10 * time.Second)
+		c.flushAll()
 		f := c.nodes[1]
 		name, _ := f.position(0)
 		f.down(1, true)
@@ -229,8 +229,13 @@ func TestALostDirectoryFencesOnlyItsReplica(t *testing.T) {
 	for name, notice := range map[string]func(*cluster, *node){
 		"compaction": func(_ *cluster, f *node) { f.tryToClean() },
 		"append": func(c *cluster, f *node) {
-			c.write("key", make([]byte, 4<<10)) // it needs a new file
+			c.write("key", make([]byte, 32<<10)) // it needs a new file at once
 			_ = f.tryApply(c.lastIndex())
+		},
+		"buffered append": func(c *cluster, f *node) {
+			c.write("key", make([]byte, 4<<10))
+			f.apply()
+			c.advance(bufferedFor)
 		},
 		"flush":    func(_ *cluster, f *node) { f.flush() },
 		"repair":   func(_ *cluster, f *node) { f.readAll() },
@@ -244,7 +249,7 @@ func TestALostDirectoryFencesOnlyItsReplica(t *testing.T) {
 			}
 			c.flow()
 			if name != "flush" {
-				c.advance(10 * time.Second)
+				c.flushAll()
 			}
 			f := c.nodes[1]
 			if name == "repair" { // so that the sealed file is not open

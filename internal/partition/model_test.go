@@ -395,6 +395,7 @@ func TestIdempotentProducersAgainstAModel(t *testing.T) {
 		r.c = newCluster(t, 3, func(c *cluster) {
 			c.cfg.Segment.SegmentBytes = 700 // rolls every few batches
 			c.limits.ActiveProducers = 1 + int(seed%4)
+			drawBuffering(seed).set(&c.limits)
 			if seed%4 == 3 {
 				c.cfg.TimestampType = LogAppendTime
 			}

@@ -54,7 +54,7 @@ func TestSegmentShorterThanItsCheckpointIsDamage(t *testing.T) {
 }
 
 func TestRecordsOfAGroupWhoseLogIsGoneAreNotOverwritten(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	c.send(batchSpec{})
 	c.flow()
@@ -89,7 +89,7 @@ func TestOpenRefusesAReplicaTheImageDoesNotName(t *testing.T) {
 // first one.
 func TestMissingFirstSegment(t *testing.T) {
 	for _, flushed := range []bool{false, true} {
-		c := newCluster(t, 1, nil)
+		c := newCluster(t, 1, unbuffered)
 		c.elect(0, false)
 		nd := c.nodes[0]
 		c.fill(5)
@@ -166,7 +166,7 @@ func TestHealthThatChangesDuringTheStart(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.elect(0, false)
 		c.fillAll(50)
-		c.advance(10 * time.Second)
+		c.flushAll()
 		return c, c.nodes[1]
 	}
 	work := func(nd *node, _ *Partition) {
@@ -246,7 +246,7 @@ func TestADirectoryThatIsLostDuringTheStart(t *testing.T) {
 // A node stops before a partition's first checkpoint, and the disk can't read its file. The
 // write-ahead log has all records, so the start needs none of those bytes.
 func TestABadPageBeforeTheFirstCheckpointIsCutOff(t *testing.T) {
-	c := newCluster(t, 1, nil)
+	c := newCluster(t, 1, unbuffered)
 	nd := c.nodes[0]
 	c.elect(0, false)
 	c.writeKeys("a", "b")

@@ -152,6 +152,7 @@ func TestProducersExpireByTheirAge(t *testing.T) {
 // Producers do not get older while a node is down, or if a clock was set during that time.
 func TestNobodyIsForgottenForATimeThatNoNodeHasSeen(t *testing.T) {
 	c := newCluster(t, 1, func(c *cluster) {
+		unbuffered(c)
 		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute
 		c.limits.ActiveProducers, c.limits.QuietProducers = 2, 1
 	})

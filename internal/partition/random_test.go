@@ -99,6 +99,7 @@ func newCompactedRun(t *testing.T, seed uint64) *compactedRun {
 		c.cfg.Compaction = Compaction{Enabled: true, Only: seed%2 == 1, DeleteRetention: time.Duration(h.rng.IntN(3)) * 5 * time.Second}
 		c.limits.DeltaChunkBytes = 512 << h.rng.IntN(4)
 		c.limits.MaintenanceInterval = 10 * time.Second
+		drawBuffering(seed).set(&c.limits)
 	})
 	h.c.drop = func(transport.Envelope) (copies int) { return min(1, h.rng.IntN(20)) + h.rng.IntN(20)/19 }
 	h.c.elect(0, false)

@@ -125,6 +125,7 @@ func (n *realNode) start() {
 		}
 	}}
 	limits := Limits{FlushInterval: 50 * time.Millisecond, MaintenanceInterval: 50 * time.Millisecond}
+	drawBuffering(uint64(n.id)).set(&limits)
 	cfg := defaultTopicConfig(segment.Config{SegmentBytes: 64 << 10, RetentionBytes: -1, RetentionAge: -1})
 	if n.c.tune != nil {
 		n.c.tune(&o, &limits, &cfg)

@@ -39,7 +39,7 @@ func withAnAbort(t *testing.T, nodes, records int, compacted bool) *cluster {
 		}
 		c.flow()
 	}
-	c.advance(10 * time.Second)
+	c.flushAll()
 	if compacted {
 		for _, nd := range c.nodes {
 			nd.clean()

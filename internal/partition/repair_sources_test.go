@@ -18,7 +18,7 @@ func TestARepairWaitsOnceForASilentSource(t *testing.T) {
 	c.elect(0, false)
 	f := c.nodes[1]
 	c.fillAll(50)
-	c.advance(10 * time.Second)
+	c.flushAll()
 	asked := map[int]map[int64]bool{0: {}, 2: {}} // offsets, by replica
 	c.drop = func(env transport.Envelope) int {
 		if env.Kind != transport.KindDeltaRequest {
@@ -69,6 +69,7 @@ func TestARepairWaitsForMembersThatTheCheckpointLacks(t *testing.T) {
 	c.elect(0, false)
 	nd := c.nodes[0]
 	c.deleteKey("gone")
+	c.flushAll()
 	c.writeKeys("k")
 	c.addedAt = c.lastIndex()
 	nd.crash(1, true)

@@ -113,7 +113,7 @@ func TestRetentionIsAnEntryAndFilesGoLater(t *testing.T) {
 // deletable returns a node whose log start has moved far beyond the end offset of its only durable
 // checkpoint. The checkpoint with the new log start has been given to the log, and is not durable.
 func deletable(t *testing.T) (c *cluster, nd *node) {
-	c = newCluster(t, 1, nil)
+	c = newCluster(t, 1, unbuffered)
 	c.elect(0, false)
 	nd = c.nodes[0]
 	c.fill(5)

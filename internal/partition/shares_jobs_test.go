@@ -51,6 +51,7 @@ func TestAChangeOfIsolationDuringAReadSkipsNoJob(t *testing.T) {
 	w := newJobWorker(c, share.Rules{Timed: true})
 	c.sendTxn(batchSpec{producer: 7})
 	c.flow()
+	c.flushAll() // The read must use the file.
 	later := *w
 	later.Settings.Committed = true
 	c.leader.fs.SetHook(func(vfs.Op, string, time.Duration) {

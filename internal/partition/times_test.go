@@ -221,7 +221,7 @@ func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 // A replica is behind when the last leader of the older release is upgraded, and gets that leader's
 // entries from the next one. Once it has caught up, headers are trusted again.
 func TestEntriesOfAnOlderLeaderMayComeAfterItsUpgrade(t *testing.T) {
-	c := newCluster(t, 2, nil)
+	c := newCluster(t, 2, unbuffered)
 	behind := c.nodes[1]
 	behind.p.upkeep.olderEntries.expected.Store(true)
 	c.elect(0, false)

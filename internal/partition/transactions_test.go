@@ -549,7 +549,8 @@ func TestAFetchDuringARepairNamesNoAbortWithoutItsMarker(t *testing.T) {
 
 // Compaction removes an aborted record and its marker while a fetch reads the old file.
 func TestAFetchDuringCompactionShowsNoAbortedRecord(t *testing.T) {
-	_, l := abortedThenCommitted(t)
+	c, l := abortedThenCommitted(t)
+	c.flushAll() // Only a read of a file can be slow.
 	res, first := l.slowFetch(l.cleanTwice)
 	if _, ok := l.values()[1]; ok {
 		t.Fatal("the abort marker is still there")

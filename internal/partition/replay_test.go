@@ -70,15 +70,19 @@ func (nd *node) summary() []string {
 	return lines
 }
 
-func TestRunsLeaveTheSameStateAsSingleEntries(t *testing.T) {
+// One replica applies each entry alone. The other applies many at once, on a disk that fills up. Both crash, and replay
+// entries whose batches they have already.
+func TestAReplayInAnyStepsLeavesTheSameState(t *testing.T) {
 	var duplicates, fullDisks, rolls, aborts int
 	for seed := range uint64(40) {
 		rng := newRand(seed)
 		c := mixedLog(t, rng)
-		single, runs := c.nodes[1], c.nodes[2]
-		for runs.applied < c.lastIndex() {
-			upTo := min(runs.applied+1+rng.Uint64N(30), c.lastIndex())
-			ahead := min(runs.applied+rng.Uint64N(15), c.lastIndex())
+		single, many := c.nodes[1], c.nodes[2]
+		drawBuffering(seed).set(&c.limits) // from the next start on
+		many.crash(0, true)
+		for many.applied < c.lastIndex() {
+			upTo := min(many.applied+1+rng.Uint64N(30), c.lastIndex())
+			ahead := min(many.applied+rng.Uint64N(15), c.lastIndex())
 			fault := rng.IntN(6)
 			for _, nd := range c.nodes[1:] {
 				if fault == 0 {
@@ -89,26 +93,26 @@ func TestRunsLeaveTheSameStateAsSingleEntries(t *testing.T) {
 					nd.crash(seed, seed%2 == 0)
 				}
 			}
-			if runs.p.current().State().End > runs.p.HighWatermark() {
+			if many.p.current().State().End > many.p.HighWatermark() {
 				duplicates++
 			}
 			for single.applied < upTo {
 				must(t, single.tryApply(single.applied+1))
 			}
-			full := runs.fs.Inject(vfs.Fault{Ops: vfs.OpWrite | vfs.OpCreate, Match: "*.log", Skip: rng.IntN(6), Err: syscall.ENOSPC})
-			must(t, runs.tryApply(upTo))
+			full := many.fs.Inject(vfs.Fault{Ops: vfs.OpWrite | vfs.OpCreate, Match: "*.log", Skip: rng.IntN(6), Err: syscall.ENOSPC})
+			must(t, many.tryApply(upTo))
 			fullDisks += int(full.Fired())
 			full.Remove()
-			if got, want := runs.summary(), single.summary(); !slices.Equal(got, want) {
+			if got, want := many.summary(), single.summary(); !slices.Equal(got, want) {
 				t.Fatalf("seed %d, index %d:\n got %q\nwant %q", seed, upTo, got, want)
 			}
-			if !bytes.Equal(runs.encoded(), single.encoded()) || !bytes.Equal(runs.contents(), single.contents()) {
+			if !bytes.Equal(many.encoded(), single.encoded()) || !bytes.Equal(many.contents(), single.contents()) {
 				t.Fatalf("seed %d, index %d: the producers or the records differ", seed, upTo)
 			}
 		}
 		c.agree()
-		rolls += len(runs.rows()) - 1
-		if runs.p.offsets.LastAbort() > 0 {
+		rolls += len(many.rows()) - 1
+		if many.p.offsets.LastAbort() > 0 {
 			aborts++
 		}
 	}
