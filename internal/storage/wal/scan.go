@@ -25,6 +25,15 @@ type Record struct {
 	Latest map[uint64]uint64                     // of an index record: sequence numbers by Raft group
 	Bad    string                                // the fault, or empty. A gap between blocks has Bad and no Kind
 	Head   struct{ Durable, Prev, First uint64 } // the block's durable position, the log's end before this file, the oldest file needed
+
+	data entryData
+}
+
+// entryData says where the data of an entry are.
+type entryData struct {
+	extent uint32 // of a KindPlaced record; the data of others are in Record.File
+	offset int64
+	crc    uint32
 }
 
 // Scan reads a log directory without changing or locking it. It calls fn for each record in each
@@ -135,8 +144,10 @@ func (r *Record) decodeContent(rec *record, body []byte) {
 	switch rec.kind {
 	case KindEntry, KindFullEntry:
 		r.Type = raftpb.EntryType(rec.flag)
+		r.data = entryData{offset: r.Offset, crc: rec.bodyCRC}
 	case KindPlaced:
-		_, where, _ := decodePlace(rec.inline, loc{})
+		number, where, _ := decodePlace(rec.inline, loc{})
+		r.data = entryData{extent: number, offset: int64(where.off), crc: where.crc}
 		r.Bytes = int(where.bytes())
 		return // Its inline part is no hard state.
 	case KindCheckpoint, KindInstall, KindCreate, KindFullBegin:

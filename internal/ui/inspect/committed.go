@@ -11,11 +11,9 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
-	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // committedDump is the state of `log dump --committed`. It reads everything twice: first to learn
@@ -109,29 +107,6 @@ func (d *dumper) committedBatch(dir string, h record.Header, batch []byte) error
 	})
 	if unreadable(err) {
 		return d.damaged(&segment.DamageError{File: dir, Reason: fmt.Sprintf("records of offsets %d-%d: %v", h.BaseOffset, h.LastOffset(), err)})
-	}
-	return err
-}
-
-// loggedBatches passes a partition's batches from the write-ahead log to committedBatch. After a crash the segments may
-// lack those batches.
-func (d *dumper) loggedBatches(dir string) error {
-	abs, err := filepath.Abs(dir)
-	if err != nil {
-		return err
-	}
-	_, log, _ := partition.ParseDirName(filepath.Base(abs))
-	rep, err := wal.Verify(vfs.OS{}, filepath.Join(abs, "../../../wal"), log)
-	i := slices.IndexFunc(rep.Groups, func(g wal.GroupReport) bool { return g.Group == log })
-	if err != nil || i < 0 {
-		return err
-	}
-	g := rep.Groups[i]
-	d.committed.replica(dir).start, _, err = partition.Bounds(g.Checkpoint, g.Entries)
-	for _, e := range g.Entries {
-		if err == nil {
-			err = record.Each(partition.Batches(e), func(h record.Header, b []byte) error { return d.committedBatch(dir, h, b) })
-		}
 	}
 	return err
 }

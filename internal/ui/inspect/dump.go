@@ -39,13 +39,14 @@ type DumpOptions struct {
 // Corruption is printed among the records. With Committed it goes to errs instead, and the result is ErrDamage.
 func Dump(path string, options DumpOptions, out, errs io.Writer) error {
 	d := &dumper{
-		options:     options,
-		linesLeft:   options.MaxLines,
-		out:         out,
-		errs:        errs,
-		reported:    map[fileByte]bool{},
-		checkpoints: map[string]map[uint64]wal.Checkpoint{},
-		next:        map[string]int64{},
+		options:   options,
+		linesLeft: options.MaxLines,
+		out:       out,
+		errs:      errs,
+		reported:  map[fileByte]bool{},
+		root:      path,
+		logs:      map[string]map[uint64]*replicaLog{},
+		next:      map[string]int64{},
 	}
 
 	dump := d.dump
@@ -68,8 +69,12 @@ type dumper struct {
 	errs      io.Writer // receives notes and warnings
 	// reported has the places at which the scan of a write-ahead log has found damage.
 	reported map[fileByte]bool
-	// checkpoints has the result of intactCheckpoints, by its directory.
-	checkpoints map[string]map[uint64]wal.Checkpoint
+	// root is the path that was given to Dump.
+	root string
+	// logs has the result of readLogs, by its directory.
+	logs map[string]map[uint64]*replicaLog
+	// pending has those batches from the write-ahead log that the present partition has yet to print.
+	pending []loggedBatch
 	// next has the offset after the last printed batch, by the partition's directory.
 	next map[string]int64
 	// committed is nil without --committed.
@@ -79,6 +84,11 @@ type dumper struct {
 // dump prints a file or directory of any kind.
 func (d *dumper) dump(path string) error {
 	info, err := os.Stat(path)
+	if os.IsNotExist(err) { // A power cut may lose the directory of a partition that was never flushed.
+		if found, err := d.onlyLogged(path); found {
+			return err
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -129,6 +139,9 @@ func (d *dumper) dump(path string) error {
 			filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
 	}
 	if len(inner) == 0 {
+		if found, err := d.onlyLogged(path); found {
+			return err
+		}
 		return fmt.Errorf("%s contains neither segments nor a write-ahead log", path)
 	}
 	sift := slices.ContainsFunc(others, isReplicaDir)

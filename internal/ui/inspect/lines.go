@@ -96,13 +96,20 @@ func newRecordLine(offset int64, r record.Record) recordLine {
 // maxDecompressed bounds the size of a batch's records, in bytes. No broker accepts as much.
 const maxDecompressed = 1 << 30
 
+// inLog is the position of a batch that is in the write-ahead log only.
+const inLog = -1
+
 // batch prints the batch at the byte pos of its file.
 func (d *dumper) batch(h record.Header, b []byte, pos int64) error {
 	if d.options.Batches {
 		l := batchLine{h.BaseOffset, h.LastOffset(), h.LeaderEpoch, h.Count, h.Size(), pos, fmt.Sprintf("%08x", h.CRC), h.Codec().String(),
 			h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.MaxTimestamp, h.IsControl(), h.IsTransactional()}
-		return d.line(fmt.Sprintf("offsets %d-%d  epoch %d  %d records  %d bytes at %d  crc %s  %s  producer %d/%d sequence %d  %s",
-			l.Base, l.Last, l.Epoch, l.Count, l.Size, l.Byte, l.CRC, l.Codec, l.Producer, l.PEpoch, l.Sequence, when(l.Timestamp)), l)
+		where := fmt.Sprint("at ", pos)
+		if pos == inLog {
+			where = "in the write-ahead log"
+		}
+		return d.line(fmt.Sprintf("offsets %d-%d  epoch %d  %d records  %d bytes %s  crc %s  %s  producer %d/%d sequence %d  %s",
+			l.Base, l.Last, l.Epoch, l.Count, l.Size, where, l.CRC, l.Codec, l.Producer, l.PEpoch, l.Sequence, when(l.Timestamp)), l)
 	}
 	err := record.Records(b, maxDecompressed, func(r record.Record) error {
 		if h.BaseOffset+int64(r.OffsetDelta) < d.options.From {

@@ -3,6 +3,7 @@
 package inspect_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,16 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
+// produceLarge adds a record to the topic t that is too large for the buffer. It takes the earlier ones to the segment.
+func produceLarge(t *testing.T) {
+	t.Helper()
+	var value strings.Builder
+	for value.Len() < 100<<10 {
+		value.WriteString(rand.Text())
+	}
+	must(t, value.String()+"\n", "produce", "t")
+}
+
 // withDamagedLog returns the data directory of a crashed node. One record of the topic t has
 // changed in the write-ahead log and in the segment.
 func withDamagedLog(t *testing.T) string {
@@ -26,6 +37,7 @@ func withDamagedLog(t *testing.T) string {
 	for _, v := range []string{"first", "second", "third"} {
 		must(t, v+"\n", "produce", "t")
 	}
+	produceLarge(t)
 	crashed := asKilled(t, dir)
 	closeLeft(t, n)
 	for name, content := range contentOf(t, crashed) {
@@ -74,6 +86,8 @@ func TestAStartKeepsTheRecordsOfADamagedLog(t *testing.T) {
 	for _, v := range []string{"first", "second", "third"} {
 		must(t, v+"\n", "produce", "t")
 	}
+	produceLarge(t)
+	must(t, "buffered\n", "produce", "t")
 	crashed := asKilled(t, dir)
 	closeLeft(t, n)
 	for name, content := range contentOf(t, filepath.Join(crashed, "wal")) {
@@ -83,7 +97,7 @@ func TestAStartKeepsTheRecordsOfADamagedLog(t *testing.T) {
 	}
 	for starts := 1; starts <= 2; starts++ {
 		closeLeft(t, openLeft(t, crashed))
-		if out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t")); strings.Count(out, `value "`) != 3 {
+		if out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t")); strings.Count(out, `value "`) != 5 {
 			t.Fatalf("after start %d:\n%s", starts, out)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
-	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 	"github.com/chronik-go/chronik/internal/storage/segment/salvage"
@@ -38,19 +37,11 @@ func intactCheckpoints(dir string) map[uint64]wal.Checkpoint {
 // false unless dir is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and an intact checkpoint in DATA/wal describes it.
 func (d *dumper) listed(dir string) (list []salvage.File, end int64, ok bool) {
 	abs, err := filepath.Abs(dir)
-	_, group, ok := partition.ParseDirName(filepath.Base(filepath.Dir(abs)))
-	if err != nil || !ok {
+	log := d.logOf(filepath.Dir(abs))
+	if err != nil || log == nil || !log.intact {
 		return nil, 0, false
 	}
-	logDir := filepath.Join(abs, "../../../../wal")
-	if _, read := d.checkpoints[logDir]; !read {
-		d.checkpoints[logDir] = intactCheckpoints(logDir)
-	}
-	cp, ok := d.checkpoints[logDir][group]
-	if !ok {
-		return nil, 0, false
-	}
-	r, err := filesOf(filepath.Dir(abs), cp, 0)
+	r, err := filesOf(filepath.Dir(abs), log.checkpoint, 0)
 	if err != nil || r.dir != abs {
 		return nil, 0, false
 	}
@@ -81,12 +72,24 @@ func (d *dumper) file(path string) error {
 }
 
 // segments prints a directory, given the files found in it. With a checkpoint, it prints the files that
-// the checkpoint lists and those created later.
+// the checkpoint lists and those created later. The write-ahead log supplies the batches that they lack.
 func (d *dumper) segments(dir string, found []salvage.File) error {
 	list, end, ok := d.listed(dir)
-	if !ok {
-		return d.unlisted(found)
+
+	replica := filepath.Dir(filepath.Clean(dir))
+	log := d.logOf(filepath.Join(dir, ".."))
+	if !ok && log != nil && log.intact { // The directory is not the one in use.
+		log = nil
 	}
+	d.expectLogged(log, end)
+
+	if !ok {
+		if err := d.unlisted(found); err != nil {
+			return err
+		}
+		return d.loggedRest(replica, log)
+	}
+
 	var lost []*segment.DamageError
 	isListed := map[string]bool{}
 	for _, f := range list {
@@ -114,8 +117,8 @@ func (d *dumper) segments(dir string, found []salvage.File) error {
 		}
 	}
 	err := d.unlisted(later)
-	if err == nil && d.committed != nil {
-		err = d.loggedBatches(filepath.Dir(filepath.Clean(dir)))
+	if err == nil {
+		err = d.loggedRest(replica, log)
 	}
 	for i := 0; i < len(lost) && err == nil; i++ {
 		err = d.damaged(lost[i])
@@ -133,11 +136,12 @@ func (d *dumper) unlisted(list []salvage.File) error {
 			continue
 		}
 		var from int64
+		gapIsLogged := len(d.pending) > 0 && d.pending[0].BaseOffset <= max(next, d.options.From)
 		switch {
 		case f.Base < next && f.Number != last.Number:
 			from = next
 			fmt.Fprintf(d.errs, "%s overlaps %s, so its offsets below %d are left out: name it to print them\n", f.Path, last.Path, next)
-		case f.Base > next && last.Path != "" && last.Number == 0:
+		case f.Base > next && last.Path != "" && last.Number == 0 && !gapIsLogged:
 			fmt.Fprintf(d.errs, "%s: records are missing from offset %d on, unless compaction has removed them\n", last.Path, next)
 		}
 		end, err := d.segment(f, from)
@@ -168,6 +172,9 @@ func (d *dumper) segment(f salvage.File, from int64) (end int64, err error) {
 		end = x.Header.LastOffset() + 1
 		if end <= max(from, d.options.From) {
 			return nil
+		}
+		if err := d.loggedBefore(replica, x.Header); err != nil {
+			return err
 		}
 		switch base := x.Header.BaseOffset; {
 		case d.linesLeft <= 0:

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
@@ -32,6 +34,7 @@ type verifier struct {
 	damaged     bool
 	replayed    bool                       // the write-ahead log could be read
 	checkpoints map[uint64]wal.GroupReport // by Raft group
+	logged      map[uint64]loggedRecords   // by Raft group
 	newer       map[uint64]wal.Checkpoint  // see droppedMeanwhile
 	found       map[uint64]bool            // the Raft groups that have a directory
 	names       map[uint64]string          // each Raft group's directory, according to the metadata
@@ -41,7 +44,7 @@ type verifier struct {
 // Verify checks a data directory, and prints a line for each finding. It returns ErrDamage if any of them is corruption.
 func Verify(dir string, out io.Writer) error {
 	v := &verifier{out: out, dir: dir, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{},
-		names: map[uint64]string{}, replicas: map[uint64]uint64{}}
+		names: map[uint64]string{}, replicas: map[uint64]uint64{}, logged: map[uint64]loggedRecords{}}
 	logDir := filepath.Join(dir, "wal")
 	topics := filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
@@ -89,7 +92,14 @@ func (v *verifier) bad(format string, args ...any) {
 
 // wal checks the write-ahead log. isNew says that the node has not joined a cluster yet.
 func (v *verifier) wal(dir string, id *bootstrap.Identity, isNew bool) error {
-	rep, err := wal.Verify(vfs.OS{}, dir, metadata.MetadataGroup)
+	rep, err := wal.Walk(vfs.OS{}, dir, func(g *wal.GroupReport, read func() ([]*raftpb.Entry, error)) (err error) {
+		if g.Group == metadata.MetadataGroup {
+			g.Entries, err = read()
+		} else {
+			v.logged[g.Group] = countLogged(g.Checkpoint, read)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -203,6 +213,7 @@ func (v *verifier) missingPartitions(dir string) {
 			s.Start = m.Start
 			s.End = m.End()
 		}
+		v.reportLogged(fmt.Sprint("group ", group), group)
 		if err == nil && s.Start < s.End {
 			where := ""
 			if name, ok := v.names[group]; ok {
@@ -243,8 +254,11 @@ func (v *verifier) partition(topic, dir string) error {
 				return err
 			}
 		}
+		v.note("%s: its latest records may be in the write-ahead log only: save them with `log dump %s`", name, dir)
 		return nil
 	}
+	defer v.reportLogged(name, group)
+
 	s, err := partition.Summarize(g.Checkpoint.State)
 	if err != nil {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
@@ -266,13 +280,29 @@ func (v *verifier) partition(topic, dir string) error {
 	case len(r.Manifest.Rows) > 0:
 		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, r.dir, r.Manifest.End())
 	default:
-		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
+		v.reportEmpty(name)
 	}
 	return nil
 }
 
+// reportLogged prints the line for the batches that follow a replica's segments, if there are any.
+func (v *verifier) reportLogged(name string, group uint64) {
+	switch r := v.logged[group]; {
+	case r.err != nil && IsRunning(v.dir):
+		v.note("%s: the server may have changed the write-ahead log during the check: %v", name, r.err)
+	case r.err != nil:
+		v.bad("%s: in the write-ahead log: %v", name, r.err)
+	case r.batches > 0:
+		fmt.Fprintf(v.out, "ok       %s: %d batches in the write-ahead log, offsets %d to %d\n", name, r.batches, r.first, r.last)
+	}
+}
+
 func (v *verifier) unused(name, path string) {
 	v.note("%s: %s is not in use: the node removes it after its next start", name, path)
+}
+
+func (v *verifier) reportEmpty(name string) {
+	fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
 }
 
 func (v *verifier) reportIntact(name string, segments int, bytes, batches, start, end int64) {
@@ -304,7 +334,9 @@ func (v *verifier) generation(name string, group uint64, r *replicaFiles) error 
 		bytes += x.Row.End.Pos
 		batches += x.Batches
 	}
-	if intact {
+	if intact && m.End() == 0 {
+		v.reportEmpty(name)
+	} else if intact {
 		v.reportIntact(name, len(list), bytes, batches, m.Start, m.End())
 	}
 	return nil
