@@ -178,7 +178,7 @@ func (c *Core) registerPartitions(m metrics, health func() gossip.Health) {
 	producers := func(value func(partition.Producers) int64) func() float64 {
 		return func() float64 { return float64(value(c.partitions.Producers())) }
 	}
-	m.gauge("wal_buffered_bytes", "Memory for records that are in the write-ahead log, and wait for their write to a segment.",
+	m.gauge("log_buffered_bytes", "Memory for records that are in the write-ahead log and in no segment yet.",
 		func() float64 { return float64(c.buffered()) })
 	m.gauge("producers", "Idempotent producers tracked by the partitions on this node.", producers(func(p partition.Producers) int64 { return p.Known }))
 	m.gauge("producers_memory_bytes", "Approximate memory for the state of idempotent producers.",
