@@ -12,7 +12,8 @@ import (
 type crowded struct{ mover }
 
 func newCrowded(t *testing.T) crowded {
-	m := crowded{mover{trial{t: t, Script: newScript(3, 1, nil)}}}
+	unbuffered := func(s *settings) { s.limits.BufferBytes = 1 } // A start then has files to cut back.
+	m := crowded{mover{trial{t: t, Script: newScript(3, 1, unbuffered)}}}
 	configure := m.w.Config.Configure
 	m.w.Config.Configure = func(c *config.Node) {
 		configure(c)

@@ -3,6 +3,7 @@ package faults
 import (
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -476,7 +477,22 @@ func flipBits(w *Nemesis, r *rand.Rand) bool {
 			w.Log("node %d: a bit of %s at %d has changed", n.ID, f, at)
 		}
 	}
+	if r.IntN(4) > 0 {
+		loseLastSegments(w, n, files)
+	}
 	return n.FlippedBits > 0
+}
+
+// loseLastSegments removes the last segment of each partition, which is the one that buffered batches would continue.
+func loseLastSegments(w *Nemesis, n *engine.Node, files []string) {
+	segments := slices.DeleteFunc(files, func(f string) bool { return path.Ext(f) != ".log" })
+	for i, f := range segments {
+		last := i+1 == len(segments) || path.Dir(segments[i+1]) != path.Dir(f)
+		if last && n.FS.Remove(f) == nil {
+			n.FlippedBits++
+			w.Log("node %d: %s is lost", n.ID, f)
+		}
+	}
 }
 
 // moveReplicas asks for the replicas of a partition to be moved to other nodes, or cancels such a

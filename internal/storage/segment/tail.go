@@ -17,7 +17,11 @@ import (
 // Readers see a tail like the rest of its segment. A crash loses no record with it, because Flush writes and syncs the
 // tails before it returns a manifest. So the write-ahead log has all of their batches above the checkpoint.
 
-var probeRescued = probe.New("buffered batches got a new segment, because their own was corrupt")
+var (
+	probeTailWritten = probe.New("buffered batches were written to their segment")
+	probeTailWaits   = probe.New("buffered batches stayed in memory, because the disk was full")
+	probeRescued     = probe.New("buffered batches got a new segment, because their own was corrupt")
+)
 
 // keep adds batches to the segment's tail, and returns false if they must be written instead. Log.appendMu is held.
 func (s *segment) keep(l *Log, batches []byte) bool {
@@ -81,9 +85,14 @@ func (s *segment) writeTail(l *Log) error {
 	*buf = slices.Grow((*buf)[:0], size)[:size]
 	s.tail.Read(*buf, from)
 
-	if err := s.writeFile(l, from == 0, *buf, from); err != nil {
+	err := s.writeFile(l, from == 0, *buf, from)
+	if files.DiskFull(err) {
+		probeTailWaits.Reached()
+	}
+	if err != nil {
 		return err
 	}
+	probeTailWritten.Reached()
 
 	s.beforeTail.Store(&state)
 	s.tail.Written(state.End.Pos)
