@@ -77,3 +77,21 @@ func TestMemoryIsReleasedOnceAfterABurst(t *testing.T) {
 		}
 	}
 }
+
+func TestBufferedRecordsAllowNoMoreGarbage(t *testing.T) {
+	for _, c := range []struct {
+		live, buffered int64
+		want           int
+	}{
+		{0, 0, 100}, // before the first collection
+		{100, 0, 100},
+		{100, 9, 100},
+		{100, 50, 50},
+		{100, 95, 30},
+		{100, 400, 30}, // The buffers have grown since the last collection.
+	} {
+		if got := garbagePercent(c.live<<20, c.buffered<<20); got != c.want {
+			t.Errorf("%d MiB live, %d buffered: %d %%, want %d", c.live, c.buffered, got, c.want)
+		}
+	}
+}

@@ -43,12 +43,12 @@ func (n *testNode) segmentOf(t *testing.T, topic string) string {
 	if !ok {
 		t.Fatalf("node %d has no %s-0", n.cfg.ID(), topic)
 	}
-	n.core.Load().partitions.Pinned(p.Group(), 0)
 	part := partitionOf(n, topic, 0)
 	replica, _ := part.Replica(p.ReplicaID())
 	dir := filepath.Join(n.cfg.DataDir, topicsName, topic, fmt.Sprintf("0.%d", part.LogOf(replica)))
 	var file string
 	poll.NoError(t, bound, func() error {
+		n.core.Load().partitions.Pinned(part.LogOf(replica), 0) // A follower may have had no records at the last flush.
 		gens, err := n.fs.List(dir)
 		if err != nil || len(gens) == 0 {
 			return fmt.Errorf("no generation in %s: %v", dir, err)
@@ -58,8 +58,8 @@ func (n *testNode) segmentOf(t *testing.T, topic string) string {
 			return err
 		}
 		for _, name := range names {
-			if strings.HasSuffix(name, ".log") {
-				file = path.Join(dir, gens[0], name)
+			file = path.Join(dir, gens[0], name)
+			if info, err := n.fs.Stat(file); err == nil && info.Size > 0 && strings.HasSuffix(name, ".log") {
 				return nil
 			}
 		}
@@ -146,8 +146,9 @@ func TestAChangedBatchWithARightCRCIsRepaired(t *testing.T) {
 			bad = n
 		}
 	}
-	file := bad.segmentOf(t, "orders")
+	var file string
 	poll.NoError(t, bound, func() error { // a follower may apply records after their acknowledgement
+		file = bad.segmentOf(t, "orders")
 		if !strings.Contains(bad.read(t, file), "value 19") {
 			return fmt.Errorf("node %d has not applied everything", bad.cfg.ID())
 		}

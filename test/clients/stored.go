@@ -2,16 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/test/oracle"
 )
 
 // codecRecords is how many records a client sends with each codec.
@@ -32,7 +27,7 @@ func checkStored(ctx context.Context, c *cluster, topic, codec string) error {
 	return nil
 }
 
-// awaitStored reads the segments until all records are there, because followers apply them slightly
+// awaitStored reads the disk until all records are there, because followers apply them slightly
 // later than the leader.
 func awaitStored(ctx context.Context, data, topic string, want record.Codec) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -51,17 +46,13 @@ func awaitStored(ctx context.Context, data, topic string, want record.Codec) err
 }
 
 func readStored(data, topic string, want record.Codec) error {
-	paths, err := logFiles(data, topic)
+	disk, err := oracle.ReadDisk(data)
 	if err != nil {
 		return err
 	}
 	next, inCodec := int64(0), 0
-	for _, path := range paths {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		err = record.Each(b, func(h record.Header, batch []byte) error {
+	err = disk.Batches(oracle.TP{Topic: topic}, func(b []byte) error {
+		return record.Each(b, func(h record.Header, batch []byte) error {
 			if _, err := record.Validate(batch); err != nil {
 				return err
 			}
@@ -76,9 +67,9 @@ func readStored(data, topic string, want record.Codec) error {
 			}
 			return nil
 		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", filepath.Base(path), err)
-		}
+	})
+	if err != nil {
+		return err
 	}
 	// Clients send a batch uncompressed if compression would make it longer, which happens with one
 	// or two records.
@@ -86,20 +77,4 @@ func readStored(data, topic string, want record.Codec) error {
 		return fmt.Errorf("%d of %d records are stored as %s, there should be %d", inCodec, next, want, codecRecords)
 	}
 	return nil
-}
-
-// logFiles returns the topic's .log files in order of offset.
-func logFiles(data, topic string) ([]string, error) {
-	var paths []string
-	err := filepath.WalkDir(data, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil // a file of another topic that was just deleted
-		}
-		if err == nil && !d.IsDir() && filepath.Ext(path) == ".log" && strings.Contains(path, "/"+topic+"/") {
-			paths = append(paths, path)
-		}
-		return err
-	})
-	slices.Sort(paths)
-	return paths, err
 }

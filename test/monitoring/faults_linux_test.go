@@ -134,10 +134,14 @@ var faults = []fault{
 	}},
 	{name: "a byte on the disk changes, and there is no other replica", fires: []string{"ChronikDiskDamagesData", "ChronikRecordsDamaged"},
 		lasts: []string{"ChronikDiskDamagesData", "ChronikRecordsDamaged"}, make: func(ctx context.Context, r *run) (func() error, error) {
+			if err := writeBuffered(ctx, r.single.Kafka, "alone"); err != nil {
+				return nil, err
+			}
 			if err := flipByte(filepath.Join(r.disk, "data", "topics", "alone"), "a record of alone"); err != nil {
 				return nil, err
 			}
-			c, err := kgo.NewClient(kgo.SeedBrokers(r.single.Kafka), kgo.ConsumeTopics("alone"))
+			small := kgo.FetchMaxPartitionBytes(1 << 10) // A small fetch is verified, even from the page cache.
+			c, err := kgo.NewClient(kgo.SeedBrokers(r.single.Kafka), kgo.ConsumeTopics("alone"), small)
 			if err != nil {
 				return nil, err
 			}
@@ -279,6 +283,17 @@ func (r *run) kill(ctx context.Context, nodes ...*harness.Node) (end func() erro
 		}
 		return nil
 	}, nil
+}
+
+// writeBuffered takes the buffered records of a topic's first partition to its segment, by adding a large one.
+func writeBuffered(ctx context.Context, broker, topic string) error {
+	c, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: make([]byte, 64<<10)}).FirstErr()
 }
 
 // flipByte changes a byte of a text in a segment below dir, as a bad disk would.

@@ -96,3 +96,24 @@ func TestCopiesLeaveTheReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestBufferedRecordsCountAsUsedSpace(t *testing.T) {
+	disk := vfs.NewMem(1)
+	disk.SetCapacity(100 << 20)
+	var buffered int64
+	g := New(Config{FS: disk, Dir: "/", Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Reserve: 40 << 20,
+		LogError: func() error { return nil }, OnFull: func(bool) {}, Buffered: func() int64 { return buffered }})
+
+	for _, x := range []struct {
+		mib                int64
+		writable, copyFits bool
+	}{{0, true, true}, {55, true, false}, {61, false, false}, {200, false, false}, {0, true, true}} {
+		buffered = x.mib << 20
+		g.check()
+		writable := g.Writable() == nil
+		copyFits := g.CheckCapacity(10<<20, false) == nil
+		if writable != x.writable || copyFits != x.copyFits {
+			t.Errorf("%+v: writable %v, a copy fits %v", x, writable, copyFits)
+		}
+	}
+}
