@@ -70,10 +70,14 @@ func (m *Manager) noteApplied(p *Partition, a applied) {
 
 	level := changed
 	piece := m.buffer.Piece()
+	if a.toFile { // These records take no memory.
+		piece = limits.PieceBytes
+	}
+
 	switch {
 	case a.toFile || u.dirt.Load() == pending:
 		level = pending
-		if writebackDue(p.self, limits.PieceBytes, written-a.recordBytes, written) {
+		if writebackDue(p.self, piece, written-a.recordBytes, written) {
 			t |= taskWriteback
 		}
 	case unflushed >= firstPiece(p.self, piece):
