@@ -268,12 +268,16 @@ func (s *fileSet) initFile(f *file, spare string) error {
 	return s.fs.SyncDir(s.dir)
 }
 
-// zeroChunk is the most zeros that one step writes, in bytes.
-const zeroChunk = 1 << 20
+const (
+	// zeroChunk is the most zeros that one step writes, in bytes.
+	zeroChunk = 1 << 20
+	// zerosPerSync is how many are written between two syncs, each of which makes the file system commit its journal.
+	zerosPerSync = 4 << 20
+)
 
 var zeros = make([]byte, zeroChunk)
 
-// zeroAhead writes and syncs one chunk of zeros ahead of f's blocks, and says whether there is more
+// zeroAhead writes one chunk of zeros ahead of f's blocks, and says whether there is more
 // to write. Blocks then overwrite allocated bytes, so that their fdatasync needs no write of the
 // file's metadata. prepareMu must be held.
 func (s *fileSet) zeroAhead(f *file) (more bool, err error) {
@@ -306,10 +310,17 @@ func (s *fileSet) writeZeros(f *file, bytes int64) (more bool, err error) {
 		return false, fmt.Errorf("pre-write %s: %w", f.name, err)
 	}
 
+	more = from+n < s.fileBytes
+	pager, canWriteBack := f.zeroer.(vfs.Pager)
+	if canWriteBack && more && from/zerosPerSync == (from+n)/zerosPerSync {
+		pager.WritePages(from, n) // The next sync reports any error.
+		return true, nil
+	}
+
 	if err := f.zeroer.SyncData(); err != nil {
 		return false, &syncError{fmt.Errorf("fdatasync %s: %w", f.name, err)}
 	}
-	return from+n < s.fileBytes, nil
+	return more, nil
 }
 
 // syncError is a failed fdatasync of zeros. For the active file it is fatal, because blocks may
