@@ -31,6 +31,10 @@ const (
 	mostCopies = 4
 	// scansPerFile is how often planCarry examines the groups while one file is written.
 	scansPerFile = 16
+	// Near the size limit, a scan asks leastHints groups for a checkpoint, or enough to reach all within hintScans.
+	// Thousands of partitions may need the oldest file, and their flushes must not come at once.
+	leastHints = 16
+	hintScans  = 2 * scansPerFile
 )
 
 // carried is a group that the current Step carries forward.
@@ -219,14 +223,18 @@ func (l *Log) planCarry() []carried {
 	var plan []carried
 	var planBytes int64
 	cold := !vfs.Resident(p.oldest.f, 0, p.oldest.end.Load())
+	urgent := p.carryLimit != limits.SmallCarry
+	hints := max(leastHints, l.groupCount()/hintScans)
 	for _, g := range l.groupsPinning(p.oldest.seq) {
 		g.mu.Lock()
 		liveBytes := g.liveBytes(p.carryLimit)
 		costly := g.costlyToCarry(liveBytes, cold)
 		g.mu.Unlock()
 		if costly {
-			g.hintPinned(p.oldest.seq)
-			if liveBytes > p.carryLimit || p.carryLimit == limits.SmallCarry {
+			if (urgent || hints > 0) && g.hintPinned(p.oldest.seq) {
+				hints--
+			}
+			if liveBytes > p.carryLimit || !urgent {
 				continue
 			}
 		}
@@ -261,8 +269,8 @@ func (g *Group) costlyToCarry(liveBytes int64, cold bool) bool {
 	return liveBytes > small || g.written.copied > mostCopies*small || needsDisk
 }
 
-// hintPinned asks for a checkpoint that makes file seq unneeded, once for each file.
-func (g *Group) hintPinned(seq uint32) {
+// hintPinned asks for a checkpoint that makes file seq unneeded, once for each file. It returns true if it has asked.
+func (g *Group) hintPinned(seq uint32) bool {
 	g.mu.Lock()
 	index := g.lastIn(seq)
 	alreadyHinted := g.written.hinted == seq
@@ -272,6 +280,13 @@ func (g *Group) hintPinned(seq uint32) {
 	if !alreadyHinted {
 		g.log.opt.OnPinned(g.id, index)
 	}
+	return !alreadyHinted
+}
+
+func (l *Log) groupCount() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.groups)
 }
 
 // groupsPinning returns the groups for which seq is the oldest file needed, in the order of their ids.

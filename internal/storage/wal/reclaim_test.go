@@ -123,3 +123,29 @@ func TestAColdFileLeadsToACheckpointInsteadOfReads(t *testing.T) {
 		t.Errorf("%d bytes were read and copied", c.copied())
 	}
 }
+
+func TestTheGroupsThatNeedAFileAreAskedAFewAtATime(t *testing.T) {
+	const groups = 3 * leastHints
+
+	c := newCrowdedLog(t)
+	c.opt.Limits.SmallCarry = 1
+	asked := map[uint64]bool{}
+	c.opt.OnPinned = func(group, _ uint64) { asked[group] = true }
+	for id := uint64(10); id < 10+groups; id++ {
+		if _, err := c.Create(id, firstState(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	before := 0
+	largest := c.fillUntil(func() bool {
+		if len(asked) > before+leastHints {
+			t.Fatalf("%d groups were asked at once", len(asked)-before)
+		}
+		before = len(asked)
+		return len(asked) > groups
+	})
+	if largest > c.opt.MaxBytes+c.opt.FileBytes {
+		t.Errorf("the log grew to %d bytes before all were asked", largest)
+	}
+}
