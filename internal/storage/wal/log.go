@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -424,7 +425,11 @@ func (l *Log) Ready() bool {
 func (l *Log) runWriter() {
 	defer l.wg.Done()
 	for {
-		l.stepUntilIdle()
+		for l.Step() {
+			if pause := l.wr.pace.pause(l.opt.Clock.Now(), l.SyncLatency()); pause > 0 {
+				_ = clock.Sleep(context.Background(), l.opt.Clock, pause)
+			}
+		}
 
 		l.mu.Lock()
 		for !l.closed && !l.due() {

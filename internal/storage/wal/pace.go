@@ -22,6 +22,9 @@ const (
 	firstCommit = 2 << 20
 	// quickSync is the sync latency for each multiple of which a commit may write to Limits.CommitExtents more extents.
 	quickSync = 2 * time.Millisecond
+	// On a disk with slower syncs, the writer pauses after a small commit of manyWrites, for longestPause at most.
+	manyWrites   = 8
+	longestPause = 3 * time.Millisecond
 	// paceMemory is how long a backlog and a small write are remembered.
 	paceMemory = time.Second
 )
@@ -34,6 +37,7 @@ type pace struct {
 
 	// These fields describe the last group commit.
 	began  time.Time // changed under Log.mu
+	writes int
 	bytes  int64
 	waited time.Duration // by its oldest write, before it began
 	slow   bool          // it took much longer than a sync
@@ -75,6 +79,7 @@ func (p *pace) stalledSince(it *item) time.Time {
 func (p *pace) begin(now time.Time, items, left []*item) {
 	p.began = now
 	p.waited = longestWait(items, now)
+	p.writes = len(items)
 	p.bytes = bytesOf(items)
 
 	if len(left) > 0 {
@@ -90,6 +95,20 @@ func (p *pace) ended(now time.Time, sync time.Duration) {
 
 	p.slow = took > target/2
 	p.budget = nextBudget(p.budget, p.bytes, took, target)
+}
+
+// pause returns how long the writer waits before the next commit, for which writes are queued. sync is the latency of a
+// small sync.
+//
+// Many small writes would keep a slow disk busy without a break, and use up the IOPS that flushes need. With the pause
+// there are a third fewer commits. A few clients that each wait for their write get no pause.
+func (p *pace) pause(now time.Time, sync time.Duration) time.Duration {
+	if sync < quickSync || p.writes < manyWrites || p.bytes >= smallSync {
+		return 0
+	}
+
+	next := p.began.Add(sync + min(sync*3/4, longestPause))
+	return max(next.Sub(now), 0)
 }
 
 // nextBudget returns the budget after a commit of bytes, so that a full commit takes the target time. Small commits
