@@ -136,9 +136,9 @@ type buffering struct{ pool, piece int64 }
 // bufferings lead the small batches of the random tests through all states of a tail.
 var bufferings = []buffering{
 	{1 << 20, 256 << 10}, // Only a flush that is asked for writes them.
-	{1 << 20, 2 << 10},   // The larger ones are written through, and pieces fill.
-	{4 << 10, 16 << 10},  // The pool runs out, so that tails are written back.
-	{1 << 20, 8 << 10},   // All are buffered, and pieces fill.
+	{1 << 20, 6 << 10},   // The larger ones are written through, and pieces fill.
+	{4 << 10, 64 << 10},  // The pool runs out, so that tails are written back.
+	{1 << 20, 16 << 10},  // All are buffered, and pieces fill.
 	{1, 256 << 10},       // None is buffered.
 }
 

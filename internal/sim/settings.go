@@ -122,7 +122,7 @@ func drawSettings(r *rand.Rand) settings {
 	}
 	s.limits.ActiveProducers = []int{1, 2, 4, 0}[s.producers%4] // The state of further producers is archived.
 	s.limits.Seals = []index.Geometry{{BlockBytes: 1, PageEntries: 4}, {BlockBytes: 2 << 10, PageEntries: 2}, index.Standard}[s.beat%3]
-	s.limits.PieceBytes = []int64{8 << 10, 32 << 10, 256 << 10}[(s.shards+s.producers)%3]
+	s.limits.PieceBytes = []int64{16 << 10, 64 << 10, 256 << 10}[(s.shards+s.producers)%3]
 	s.limits.BufferBytes = []int64{8 << 10, 1 << 20}[s.consumers%2]
 	s.limits.QuietProducers = max(1, s.limits.ActiveProducers/2)
 	s.cleaning, s.cleanerMap = engine.Pick[time.Duration](r, 100, 500, 2000)*ms, engine.Pick(r, 1<<10, 64<<10)

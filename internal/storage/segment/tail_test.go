@@ -18,7 +18,7 @@ import (
 
 // buffering restarts the log with a buffer of so many pages.
 func (r *replica) buffering(pages int64) *replica {
-	r.buffer = NewBuffer(pages*buffer.PageBytes, 256<<10)
+	r.buffer = NewBuffer(pages*buffer.PageBytes, 1<<20)
 	return r.restart()
 }
 

@@ -18,9 +18,9 @@ type page [PageBytes]byte
 var pages = sync.Pool{New: func() any { return new(page) }}
 
 const (
-	// largeShare is the part of a piece from which an append is not buffered. Copying that much costs more than the
-	// system call that it saves, and a bulk load would fill the pool.
-	largeShare = 8
+	// largeShare is the part of a piece from which an append is not buffered. A bulk load on many partitions would
+	// exhaust the pool, and then pay for the copies without saving a write.
+	largeShare = 32
 	// mostPieces bounds one tail, so that a partition whose writes are held up leaves the pool to the others.
 	mostPieces = 4
 	// tightShare is the free part of the pool below which pieces shrink.

@@ -16,7 +16,7 @@ func TestATailAndItsFileHoldWhatWasAppended(t *testing.T) {
 	for seed := range byte(10) {
 		source := rand.NewChaCha8([32]byte{seed})
 		random := rand.New(source)
-		pool := NewPool(12*PageBytes, 32*PageBytes)
+		pool := NewPool(12*PageBytes, 128*PageBytes)
 		streams := make([]stream, 3)
 
 		write := func(s *stream, end int) {
@@ -69,9 +69,9 @@ func TestWhatIsNotKept(t *testing.T) {
 		size, kept int
 	}{
 		{"no pool", nil, 100, 0},
-		{"a large append", NewPool(1<<30, piece), 32 << 10, 0},
+		{"a large append", NewPool(1<<30, piece), 8 << 10, 0},
 		{"a full pool", NewPool(64<<10, piece), 1 << 10, 64},
-		{"a long tail", NewPool(1<<30, piece), 16 << 10, 64},
+		{"a long tail", NewPool(1<<30, piece), 4 << 10, 256},
 	} {
 		var tail Tail
 		kept := 0
