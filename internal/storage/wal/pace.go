@@ -108,7 +108,7 @@ func (p *pace) pause(now time.Time, sync time.Duration) time.Duration {
 	}
 
 	next := p.began.Add(sync + min(sync*3/4, longestPause))
-	return max(next.Sub(now), 0)
+	return min(max(next.Sub(now), 0), longestPause) // The commit may have had no sync.
 }
 
 // nextBudget returns the budget after a commit of bytes, so that a full commit takes the target time. Small commits
