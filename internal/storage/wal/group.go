@@ -120,7 +120,7 @@ type written struct {
 	cpPos   pos    // of the latest record with a checkpoint
 	hsPos   pos    // of the latest record with a hard state
 	pin     uint32 // the oldest file that a replay of the group needs
-	hinted  uint32 // the file for which OnPinned was called last
+	hinted  hint   // the last call of OnPinned for a file
 	cpBytes int    // size of the checkpoint's state
 	copied  int64  // bytes of entries that were carried forward since the checkpoint's index last changed
 }

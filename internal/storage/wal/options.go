@@ -72,9 +72,9 @@ type Options struct {
 	// failed fsync a later one may succeed although data is lost.
 	OnFatal func(error)
 	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group has a checkpoint at or
-	// above index. It is called once for each file and Raft group, and also while extents hold many bytes of live
-	// entries. It must not block. StepBackground also calls it each time the disk refuses to read live entries for
-	// Prefetch.
+	// above index. It is called again for each further file that the log begins meanwhile, and also while extents hold
+	// many bytes of live entries. It must not block. StepBackground also calls it each time the disk refuses to read
+	// live entries for Prefetch.
 	OnPinned func(group, index uint64)
 }
 

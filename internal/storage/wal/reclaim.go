@@ -269,12 +269,18 @@ func (g *Group) costlyToCarry(liveBytes int64, cold bool) bool {
 	return liveBytes > small || g.written.copied > mostCopies*small || needsDisk
 }
 
-// hintPinned asks for a checkpoint that makes file seq unneeded, once for each file. It returns true if it has asked.
+// hint is a request for a checkpoint. It has the file that is to be freed, and the one that was active.
+type hint struct{ pinned, active uint32 }
+
+// hintPinned asks for a checkpoint that makes file seq unneeded, and returns true if it has asked. It asks once for each
+// file that the log grows by, because the replica may not have been open, or not have applied the entries yet.
 func (g *Group) hintPinned(seq uint32) bool {
+	h := hint{pinned: seq, active: g.log.wr.end.seq()}
+
 	g.mu.Lock()
 	index := g.lastIn(seq)
-	alreadyHinted := g.written.hinted == seq
-	g.written.hinted = seq
+	alreadyHinted := g.written.hinted == h
+	g.written.hinted = h
 	g.mu.Unlock()
 
 	if !alreadyHinted {

@@ -100,6 +100,20 @@ func TestAGroupThatNeverAnswersIsCarriedForwardInTheEnd(t *testing.T) {
 	checkEntries(t, c.Group(quietGroup), entries(2, 2, 1, quietBytes))
 }
 
+// After a restart the log asks replicas that are not open yet, or have not applied their entries again. With few records
+// they make no checkpoint of their own for minutes.
+func TestAGroupThatHasMissedARequestIsAskedAgain(t *testing.T) {
+	c := newCrowdedLog(t)
+	c.fillUntil(c.wasAsked)
+	pinned := c.files.list[0]
+
+	c.asked = 0
+	largest := c.fillUntil(c.wasAsked)
+	if c.files.list[0] != pinned || largest > c.opt.MaxBytes+c.opt.FileBytes {
+		t.Errorf("asked again once the log had grown to %d bytes; it should have %d", largest, c.opt.MaxBytes)
+	}
+}
+
 func TestAColdFileLeadsToACheckpointInsteadOfReads(t *testing.T) {
 	c := newCrowdedLog(t)
 	g := c.Group(quietGroup)
