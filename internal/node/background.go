@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/cleaner"
 	"github.com/chronik-go/chronik/internal/partition/scrub"
@@ -18,6 +19,10 @@ func (c *Core) newScrubber() *scrub.Scrubber {
 		Rate:     func() int64 { return c.configs.number(config.ScrubRate) },
 		Interval: func() time.Duration { return millis(c.configs.number(config.ScrubInterval)) },
 		OnLog:    func(h wal.Hit) { c.reconciler.LogDamaged(h) },
+		AskCheckpoint: func(log uint64) bool {
+			c.partitions.Pinned(log, 0)
+			return log != metadata.MetadataGroup
+		},
 	})
 }
 

@@ -238,6 +238,33 @@ func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 	wantError(t, bad.Err(), "metadata", "corrupt", "--data-dir")
 }
 
+// The write-ahead log has the only durable copy of buffered records. The replica still has them in memory, so it writes
+// them to its segment, and needs the corrupt bytes no more.
+func TestBufferedRecordsOutliveTheCorruptionOfTheirEntry(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	nodes := []*testNode{n}
+	startAll(nodes)
+	c := client(t, nodes)
+	createTopics(t, c, 1, 1, "orders")
+	produce(t, c, "orders", 0, strings.Repeat("x", 500))
+
+	p, _ := n.core.Load().partitions.Lookup("orders", 0)
+	n.spoilLog(t, p.Group(), wal.KindEntry)
+	scrubOften(t, c)
+	poll.Until(t, bound, "the corruption is reported", func() bool {
+		return strings.Contains(n.log.String(), "the write-ahead log is corrupt")
+	})
+	if strings.Contains(n.log.String(), "fencing") {
+		t.Fatal("the only replica is fenced, although it has all records")
+	}
+	produce(t, c, "orders", 0, "next")
+
+	n.stop()
+	startAll(nodes)
+	consume(t, nodes, "orders", 0, 2)
+}
+
 // The next pass begins an hour later, and the node may have been restarted again by then.
 func TestTheScrubbersFirstPassReadsThePartitions(t *testing.T) {
 	t.Parallel()

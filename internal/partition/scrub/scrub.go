@@ -32,6 +32,13 @@ const idle = time.Second
 // aheadPause is how long to wait for followers that have yet to compare the ranges read before.
 const aheadPause = 10 * time.Millisecond
 
+// A replica has checkpointPatience for a checkpoint that covers its corrupt entries. The scrubber looks for that every
+// checkpointPause.
+const (
+	checkpointPatience = 10 * time.Second
+	checkpointPause    = 100 * time.Millisecond
+)
+
 // Config configures a Scrubber.
 type Config struct {
 	Log        *wal.Log
@@ -46,6 +53,8 @@ type Config struct {
 	Interval func() time.Duration
 	// OnLog takes reports of corruption of the write-ahead log.
 	OnLog func(wal.Hit)
+	// AskCheckpoint asks the replica with a log for a checkpoint, and says whether to wait for it. It must not block.
+	AskCheckpoint func(log uint64) bool
 }
 
 // Scrubber makes one pass over the disk after another. One goroutine at a time may call Step; Stats
@@ -66,6 +75,10 @@ type Scrubber struct {
 	log        *wal.Scrubber    // nil: the write-ahead log has been read
 	partition  *integrity.Scrub // being read
 	partitions []uint64         // still to be read, by Raft group: a deleted partition must not stay in memory until its turn comes
+
+	// Corruption of applied entries, which is reported once checkpoints cover these, or at the deadline.
+	held     []wal.Hit
+	deadline time.Time
 
 	bytes, passes, logHits, pass, size atomic.Int64 // as in Stats
 	lastPass                           atomic.Int64
@@ -95,6 +108,11 @@ func (s *Scrubber) Stats() Stats {
 // Step reads one chunk, if the rate allows it, and returns how long to wait before the next step.
 func (s *Scrubber) Step() (wait time.Duration) {
 	now := s.cfg.Clock.Now()
+	s.reportHeld(now)
+	if len(s.held) > 0 {
+		return checkpointPause
+	}
+
 	rate := float64(s.cfg.Rate())
 	if rate <= 0 {
 		s.tokensAt = now
@@ -126,6 +144,31 @@ func (s *Scrubber) Step() (wait time.Duration) {
 	return wait
 }
 
+// found reports corruption of the write-ahead log, unless a checkpoint may make it harmless. The entries of a quiet
+// partition stay live for minutes, but the replica has their records, and can write them to its segments.
+func (s *Scrubber) found(h wal.Hit) {
+	s.logHits.Add(1)
+	if !h.Applied || !s.cfg.AskCheckpoint(h.Group) {
+		s.cfg.OnLog(h)
+		return
+	}
+
+	s.held = append(s.held, h)
+	s.deadline = s.cfg.Clock.Now().Add(checkpointPatience)
+}
+
+// reportHeld reports the held corruption that no replica needs any more, or all of it at the deadline.
+func (s *Scrubber) reportHeld(now time.Time) {
+	s.held = slices.DeleteFunc(s.held, func(h wal.Hit) bool {
+		h = s.cfg.Log.Recheck(h)
+		settled := h.Group == 0 || !now.Before(s.deadline)
+		if settled {
+			s.cfg.OnLog(h)
+		}
+		return settled
+	})
+}
+
 // begin begins a pass.
 func (s *Scrubber) begin(now time.Time) {
 	s.began = now
@@ -151,8 +194,7 @@ func (s *Scrubber) read() (n int64, wait time.Duration, done bool) {
 	case s.log != nil:
 		out, err := s.log.Step(chunk)
 		for _, h := range out.Hits {
-			s.logHits.Add(1)
-			s.cfg.OnLog(h)
+			s.found(h)
 		}
 		if err != nil {
 			s.cfg.Logger.Error("scrubbing the write-ahead log", "error", err)

@@ -67,3 +67,48 @@ func TestScrubberKeepsToItsRateAndInterval(t *testing.T) {
 		t.Fatalf("%+v, hits %+v", st, hits)
 	}
 }
+
+// A replica that has stopped, or whose disk hangs, makes no checkpoint. It must not keep a corrupt log.
+func TestCorruptAppliedEntriesAreReportedIfNoCheckpointFollows(t *testing.T) {
+	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
+	log, err := wal.Open(wal.Options{FS: fs, Dir: "/wal", Clock: clk, FileBytes: 4 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+
+	g, err := log.Create(7, wal.Checkpoint{Index: 1, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	entry := &raftpb.Entry{Index: new(uint64(2)), Term: new(uint64(1)), Data: make([]byte, 256<<10)}
+	log.Append(wal.Write{Group: 7, Entries: []*raftpb.Entry{entry}, Sync: true})
+	for log.Step() {
+	}
+	g.SetApplied(2)
+	if err := fs.FlipBit("/wal/0000000001.wal", 128<<10, 3); err != nil {
+		t.Fatal(err)
+	}
+
+	var hits []wal.Hit
+	var askedAt time.Time
+	s := New(Config{
+		Log: log, Clock: clk, Logger: slog.New(slog.DiscardHandler),
+		Partitions: func() []*partition.Partition { return nil },
+		Rate:       func() int64 { return 100 << 20 },
+		Interval:   func() time.Duration { return time.Hour },
+		OnLog:      func(h wal.Hit) { hits = append(hits, h) },
+		AskCheckpoint: func(uint64) bool {
+			askedAt = clk.Now()
+			return true
+		},
+	})
+	var wait time.Duration
+	for end := clk.Now().Add(time.Minute); len(hits) == 0 && clk.Now().Before(end); wait = s.Step() {
+		clk.Advance(wait)
+	}
+
+	if waited := clk.Now().Sub(askedAt); len(hits) != 1 || hits[0].Group != 7 || waited != checkpointPatience {
+		t.Errorf("%v after the request: %+v", waited, hits)
+	}
+}

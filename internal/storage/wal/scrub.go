@@ -24,6 +24,30 @@ type Scrubber struct {
 type Hit struct {
 	Group  uint64
 	Damage Damage
+	// Applied says that the corrupt bytes hold entries that the group has applied. Its next checkpoint covers them.
+	Applied bool
+
+	at badBytes
+}
+
+// badBytes are the bytes [off, end) of the file seq. A checkpoint among them has the position blockOff.
+type badBytes struct {
+	seq                uint32
+	off, end, blockOff int64
+}
+
+// Recheck returns h without its group, if that needs the corrupt bytes no more.
+func (l *Log) Recheck(h Hit) Hit {
+	g := l.Group(h.Group)
+	if g == nil {
+		return Hit{Damage: h.Damage}
+	}
+
+	needed, _ := g.needsBytes(h.at)
+	if !needed && g.Damage() == nil {
+		return Hit{Damage: h.Damage}
+	}
+	return h
 }
 
 // Scrubbed is the result of one Scrubber.Step.
@@ -174,6 +198,7 @@ func (l *Log) badRecords(f *file, b *block) (hits []Hit) {
 // that group has forgotten its records, and may have needed these bytes.
 func (l *Log) hits(groups []uint64, f *file, off, end, blockOff int64, reason string) (hits []Hit) {
 	damage := Damage{File: f.name, Offset: off, Reason: reason}
+	at := badBytes{seq: f.seq, off: off, end: end, blockOff: blockOff}
 	quarantined := false
 	for _, id := range groups {
 		g := l.Group(id)
@@ -181,8 +206,8 @@ func (l *Log) hits(groups []uint64, f *file, off, end, blockOff int64, reason st
 			continue
 		}
 
-		if g.needsBytes(f.seq, off, end, blockOff) {
-			hits = append(hits, Hit{Group: id, Damage: damage})
+		if needed, applied := g.needsBytes(at); needed {
+			hits = append(hits, Hit{Group: id, Damage: damage, Applied: applied, at: at})
 		} else if earlier := g.Damage(); earlier != nil && earlier.File == f.name {
 			quarantined = true
 		}
@@ -194,37 +219,30 @@ func (l *Log) hits(groups []uint64, f *file, off, end, blockOff int64, reason st
 	return hits
 }
 
-// needsBytes says whether a restart would need bytes of [off, end) of file seq, or the block at
-// blockOff.
-func (g *Group) needsBytes(seq uint32, off, end, blockOff int64) bool {
+// needsBytes says whether a restart would need some of the bytes, and whether they hold live entries that are applied.
+func (g *Group) needsBytes(b badBytes) (needed, applied bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	affected := func(block pos) bool {
-		inRange := block.off() >= off && block.off() < end
-		return block.seq() == seq && (block.off() == blockOff || inRange)
-	}
-	if affected(g.written.cpPos) {
-		return true
-	}
-
-	// The hard state is in its block's directory, so a corrupt body does not affect it.
-	wholeBlock := off == blockOff
-	if wholeBlock && affected(g.written.hsPos) {
-		return true
-	}
-
 	for i, where := range g.locs {
-		live := g.locFirst+uint64(i) > g.written.cpIndex
-		if !live || where.placed() || where.seq != seq {
+		index := g.locFirst + uint64(i)
+		if index <= g.written.cpIndex || where.placed() || where.seq != b.seq {
 			continue
 		}
 
 		entryOff := int64(where.off)
 		entryEnd := entryOff + max(where.bytes(), 1) // An entry without data needs its record, too.
-		if entryOff < end && entryEnd > off {
-			return true
+		if entryOff < b.end && entryEnd > b.off {
+			return true, index <= g.applied
 		}
 	}
-	return false
+
+	affected := func(block pos) bool {
+		inRange := block.off() >= b.off && block.off() < b.end
+		return block.seq() == b.seq && (block.off() == b.blockOff || inRange)
+	}
+
+	// The hard state is in its block's directory, so a corrupt body does not affect it.
+	wholeBlock := b.off == b.blockOff
+	return affected(g.written.cpPos) || wholeBlock && affected(g.written.hsPos), false
 }
