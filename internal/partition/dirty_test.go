@@ -222,6 +222,42 @@ func TestAFullDiskPostponesTheFlushOfBufferedRecords(t *testing.T) {
 	}
 }
 
+// A node may have more buffered records than its reserve file had bytes. If they took that space, there would be none
+// for the flush with which retention frees the disk, nor for the next start.
+func TestBufferedRecordsLeaveTheLastSpaceToThoseWhoWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause   func(*node)
+		flushed bool
+	}{
+		"their age":    {func(nd *node) { nd.c.advance(2 * bufferedFor) }, false},
+		"a stop":       {func(nd *node) { _ = nd.m.Close() }, false},
+		"the log asks": {(*node).flush, true},
+		"retention": {func(nd *node) {
+			nd.p.upkeep.saveDurably()
+			nd.c.advance(6 * time.Second)
+		}, true},
+		"new space": {func(nd *node) {
+			nd.c.advance(2 * bufferedFor)
+			nd.full = nil
+			nd.c.advance(6 * time.Second)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster, nd := quietCluster(t, 1, buffering{})
+			cluster.sendSmall()
+			nd.full = syscall.ENOSPC
+			before := nd.fs.Used()
+
+			c.cause(nd)
+			if c.flushed {
+				nd.wantFlushed()
+			} else if taken := nd.fs.Used() - before; taken > 0 || nd.lastCP > 0 {
+				t.Errorf("%d bytes were taken; %d checkpoints", taken, nd.lastCP)
+			}
+		})
+	}
+}
+
 // Old files go only after a checkpoint, and that needs space for the buffered records.
 func TestRetentionFreesAFullDiskDespiteBufferedRecords(t *testing.T) {
 	c := newCluster(t, 1, nil)

@@ -56,6 +56,7 @@ type upkeepEnv struct {
 	enqueue       func(task)  // schedules background work
 	markDirty     func()      // schedules a flush, which may be deferred
 	freeReserve   func() bool // ManagerConfig.FreeReserve
+	writable      func(internal bool) error
 	storageFailed func(op string, err error) error
 }
 
@@ -108,6 +109,11 @@ func (u *upkeep) flush() {
 	// again.
 	u.dirt.Store(clean)
 	u.forgetUnflushed()
+	if err := u.mayWrite(g.Log); err != nil {
+		u.postpone(false, err)
+		return
+	}
+
 	now := u.clock.Now()
 	applied := u.machine.Checkpoint(now, func(size state.Size) bool { return u.saveDue(now, size) })
 	due := applied.Encode != nil
@@ -150,6 +156,16 @@ func (u *upkeep) flush() {
 		}
 	}
 	r.CheckpointLocal(applied.Index, applied.Term, applied.Encode(), flushed.Manifest, durable)
+}
+
+// mayWrite returns an error if the log has buffered records that must not take the last space of the disk. That is left
+// to the flushes that free space, and to the write-ahead log.
+func (u *upkeep) mayWrite(l *segment.Log) error {
+	awaited := u.syncWanted.Load() || u.saveWanted.Load()
+	if awaited || !l.State().Buffered {
+		return nil
+	}
+	return u.writable(true)
 }
 
 // postpone repeats a flush later, because the disk has no space for the buffered records. They stay in memory and in the

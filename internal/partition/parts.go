@@ -106,7 +106,7 @@ func (m *Manager) connect(p *Partition) {
 		machine: p.machine, role: p.role, store: p.store, clock: clk, logger: p.logger,
 		flushInterval: m.cfg.Limits.FlushInterval, nodeUnflushed: &m.unflushed, nodeEnding: &m.ending,
 		producers: &m.stats.producers, config: config, enqueue: enqueue, storageFailed: p.storageFailed,
-		markDirty: func() { m.markDirty(p) }, freeReserve: m.freeReserve,
+		markDirty: func() { m.markDirty(p) }, freeReserve: m.freeReserve, writable: m.writable,
 	}
 	p.joining = joining{
 		machine: p.machine, role: p.role, held: &p.held,

@@ -22,7 +22,7 @@ func (p *Partition) Snapshot() (index, term uint64, data []byte, err error) {
 
 	cp, _, err := p.manager.cfg.Host.Checkpoint(p.logID) // from memory; the log has all entries after it
 	if cp.Index < applied.Index {
-		p.manager.markDirty(p) // A new replica ignores a snapshot from before it became a member.
+		p.upkeep.saveDurably() // A new replica ignores a snapshot from before it became a member.
 	}
 
 	switch {
