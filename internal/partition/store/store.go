@@ -57,7 +57,8 @@ type Store struct {
 
 // New returns a store without an open generation.
 func New(cfg Config) *Store {
-	cfg.Env.NewParents = 2 // the directories of the partition and of its topic
+	// The directories of the partition and of its topic may be new.
+	cfg.Env.NewParents = 2
 	return &Store{cfg: cfg}
 }
 
