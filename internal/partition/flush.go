@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/state"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes files that
@@ -35,6 +36,7 @@ type upkeep struct {
 
 	// The manager's step alone uses these.
 	savedAt       time.Time // of the last checkpoint given to the write-ahead log
+	savedTo       uint64    // its index
 	manifestBytes int       // of the last flush
 	diskFull      bool      // the last flush has found the disk full
 }
@@ -52,12 +54,13 @@ type upkeepEnv struct {
 	nodeEnding    *atomic.Bool  // the node flushes its partitions for the last time
 	producers     *state.Totals // of the node
 
-	config        func() TopicConfig
-	enqueue       func(task)  // schedules background work
-	markDirty     func()      // schedules a flush, which may be deferred
-	freeReserve   func() bool // ManagerConfig.FreeReserve
-	writable      func(internal bool) error
-	storageFailed func(op string, err error) error
+	config         func() TopicConfig
+	enqueue        func(task)  // schedules background work
+	markDirty      func()      // schedules a flush, which may be deferred
+	freeReserve    func() bool // ManagerConfig.FreeReserve
+	writable       func(internal bool) error
+	lastCheckpoint func() (wal.Checkpoint, error)
+	storageFailed  func(op string, err error) error
 }
 
 // dirty reports whether something was applied since the last flush, or a flush was asked for.
@@ -124,6 +127,9 @@ func (u *upkeep) flush() {
 		flushed, err = u.store.Flush(g)
 	}
 	if segment.DiskFull(err) {
+		if synced {
+			u.saveTrimmed(r, g, applied.Index)
+		}
 		u.postpone(synced, err)
 		return
 	}
@@ -141,6 +147,7 @@ func (u *upkeep) flush() {
 		return
 	}
 	u.savedAt = now
+	u.savedTo = applied.Index
 	u.saveWanted.Store(false)
 	// A checkpoint costs an fsync of its own only if something waits for it to be durable.
 	var durable func(error)
@@ -156,6 +163,30 @@ func (u *upkeep) flush() {
 		}
 	}
 	r.CheckpointLocal(applied.Index, applied.Term, applied.Encode(), flushed.Manifest, durable)
+}
+
+// saveTrimmed lets retention free a disk that is too full for a flush. It saves the last checkpoint again, without the
+// segments below the log start. applied is the index of the last applied entry.
+func (u *upkeep) saveTrimmed(r Replica, g *store.Generation, applied uint64) {
+	last, err := u.lastCheckpoint()
+	overtaken := last.Index > applied  // by a snapshot, which may have other files
+	underWay := last.Index < u.savedTo // A later checkpoint would list the segments again.
+	if err != nil || overtaken || underWay {
+		return
+	}
+
+	trimmed, err := u.store.Trim(g, u.machine.Offsets().LogStart())
+	if err != nil {
+		u.logger.Error("removing old segments", "error", err)
+		return
+	}
+
+	r.CheckpointLocal(last.Index, last.Term, last.State, trimmed.Manifest, func(err error) {
+		if err == nil { // Otherwise the flush that follows tries again.
+			u.durable.Store(trimmed)
+			u.enqueue(taskRemoveOld)
+		}
+	})
 }
 
 // mayWrite returns an error if the log has buffered records that must not take the last space of the disk. That is left

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // parts are the components to which a partition delegates work, most of them in subpackages. Packages integrity and
@@ -107,6 +108,10 @@ func (m *Manager) connect(p *Partition) {
 		flushInterval: m.cfg.Limits.FlushInterval, nodeUnflushed: &m.unflushed, nodeEnding: &m.ending,
 		producers: &m.stats.producers, config: config, enqueue: enqueue, storageFailed: p.storageFailed,
 		markDirty: func() { m.markDirty(p) }, freeReserve: m.freeReserve, writable: m.writable,
+		lastCheckpoint: func() (wal.Checkpoint, error) {
+			cp, _, err := m.cfg.Host.Checkpoint(p.logID)
+			return cp, err
+		},
 	}
 	p.joining = joining{
 		machine: p.machine, role: p.role, held: &p.held,

@@ -25,7 +25,7 @@ type Generation struct {
 	// applier and a catch-up that fetches records ahead of it take this lock, after the store's lock.
 	Appending sync.Mutex
 
-	flushed []byte // the manifest of the last flush; Store.unusedMu guards it
+	flushed []byte // the manifest of the last flush, or else that of the start; Store.unusedMu guards it
 }
 
 // BatchAt returns the header of the batch that holds an offset. ok is false if compaction has
@@ -45,14 +45,13 @@ type Flushed struct {
 	// before the flush.
 	Manifest []byte
 
-	gen   *Generation
-	point *segment.Checkpoint
+	removeOld func() error
 }
 
 // Durable deletes the files that only older manifests list. The caller knows that a checkpoint
 // with f.Manifest is durable. After an error it may call Durable again.
 func (f *Flushed) Durable() error {
-	if err := f.gen.Log.Durable(f.point); !errors.Is(err, segment.ErrClosed) {
+	if err := f.removeOld(); !errors.Is(err, segment.ErrClosed) {
 		return err
 	}
 	return nil // a full copy has replaced the whole directory
@@ -117,7 +116,7 @@ func (s *Store) OpenLog(m *manifest.Manifest, cfg segment.Config) (*Generation, 
 	if err != nil {
 		return nil, err
 	}
-	return &Generation{Log: l, Number: m.Generation}, nil
+	return &Generation{Log: l, Number: m.Generation, flushed: m.Append(nil)}, nil
 }
 
 // Flush makes a generation durable, including the entries of its parent directories. The directories are synced only
@@ -130,11 +129,29 @@ func (s *Store) Flush(g *Generation) (*Flushed, error) {
 	}
 	m := point.Manifest
 	m.Doubtful = s.cfg.Doubtful()
-	f := &Flushed{Manifest: m.Append(nil), gen: g, point: point}
+	f := &Flushed{Manifest: m.Append(nil), removeOld: func() error { return g.Log.Durable(point) }}
 	s.unusedMu.Lock()
 	defer s.unusedMu.Unlock()
 	g.flushed = f.Manifest
 	return f, nil
+}
+
+// Trim stands in for Flush on a disk that is too full for the buffered records. It returns the last flush without the
+// segments below the log start. That fits the states that were applied before that flush.
+func (s *Store) Trim(g *Generation, start int64) (*Flushed, error) {
+	start = min(start, g.State().Start)
+
+	s.unusedMu.Lock()
+	defer s.unusedMu.Unlock()
+
+	m, err := manifest.Decode(g.flushed)
+	if err != nil {
+		return nil, err
+	}
+	m.Trim(start)
+
+	g.flushed = m.Append(nil)
+	return &Flushed{Manifest: g.flushed, removeOld: func() error { return g.RemoveBelow(start) }}, nil
 }
 
 // DirLost returns a *segment.DamageError if a generation's directory is gone, and else nil.

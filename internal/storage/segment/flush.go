@@ -363,6 +363,22 @@ func (l *Log) Durable(c *Checkpoint) error {
 	return cmp.Or(firstErr, err)
 }
 
+// RemoveBelow deletes the files of the retired segments that end at or below an offset. It needs no Flush, but a durable
+// manifest must omit them (manifest.Manifest.Trim). Errors are those of Durable.
+func (l *Log) RemoveBelow(start int64) error {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+
+	l.mu.RLock()
+	closed := l.closed
+	obsolete := slices.DeleteFunc(slices.Clone(l.retired), func(s *segment) bool { return s.row.End.Offset > start })
+	l.mu.RUnlock()
+	if closed {
+		return ErrClosed
+	}
+	return l.removeRetired(obsolete)
+}
+
 // removeRetired deletes the files of retired segments, or offers them for reuse. It tries all segments, and returns the
 // first error. Those that failed stay in the list of retired segments. flushMu is held.
 func (l *Log) removeRetired(obsolete []*segment) (firstErr error) {

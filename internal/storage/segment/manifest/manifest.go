@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sort"
 
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
@@ -100,6 +101,16 @@ func (m *Manifest) End() int64 {
 		return m.Rows[n-1].End.Offset
 	}
 	return m.Start
+}
+
+// Trim removes the segments that end at or below an offset.
+func (m *Manifest) Trim(start int64) {
+	start = min(start, m.End())
+	below := sort.Search(len(m.Rows), func(i int) bool { return m.Rows[i].End.Offset > start })
+
+	m.Rows = m.Rows[below:]
+	m.Start = max(m.Start, start)
+	m.Epochs = m.Epochs.From(m.Start)
 }
 
 // check returns an error if the manifest contradicts itself.
