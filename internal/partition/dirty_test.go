@@ -65,9 +65,9 @@ func TestSmallRecordsCauseNoOperationOfTheFileSystem(t *testing.T) {
 }
 
 func TestAPartitionIsFlushedWhenItHasAPiece(t *testing.T) {
-	const piece = 32 << 10
+	const piece = 40 << 10
 	c, nd := quietCluster(t, 1, buffering{pool: 1 << 20, piece: piece})
-	for nd.lastCP == 0 && nd.p.HighWatermark() < 45 {
+	for nd.lastCP == 0 && nd.p.HighWatermark() < 48 {
 		c.sendSmall()
 		c.advance(6 * time.Second)
 	}
@@ -172,7 +172,7 @@ func TestAnExhaustedPoolLetsAppendsThrough(t *testing.T) {
 func TestADeletedPartitionReturnsItsMemoryAndLeavesTheQueues(t *testing.T) {
 	for name, level := range map[string]dirt{"below a piece": buffered, "with a piece": pending} {
 		t.Run(name, func(t *testing.T) {
-			c, nd := quietCluster(t, 1, buffering{pool: 1 << 20, piece: 16 << 10})
+			c, nd := quietCluster(t, 1, buffering{pool: 1 << 20, piece: 64 << 10})
 			for nd.p.upkeep.dirt.Load() < level {
 				c.sendSmall()
 			}

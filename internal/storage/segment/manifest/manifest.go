@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
@@ -108,7 +109,7 @@ func (m *Manifest) Trim(start int64) {
 	start = min(start, m.End())
 	below := sort.Search(len(m.Rows), func(i int) bool { return m.Rows[i].End.Offset > start })
 
-	m.Rows = m.Rows[below:]
+	m.Rows = slices.Delete(m.Rows, 0, below)
 	m.Start = max(m.Start, start)
 	m.Epochs = m.Epochs.From(m.Start)
 }
