@@ -153,14 +153,15 @@ func (b *Backlog) add(class Class, n int64) (own, all int64) {
 // Proposal is a proposal that embeds a Ticket, and whose Done releases it.
 type Proposal interface {
 	multiraft.Proposal
-	ticket() *Ticket
+	BacklogTicket() *Ticket
 }
 
-func (t *Ticket) ticket() *Ticket { return t }
+// BacklogTicket implements Proposal for the type that embeds t.
+func (t *Ticket) BacklogTicket() *Ticket { return t }
 
 // AdmitCommand is Admit for a proposal of the class Command.
 func (b *Backlog) AdmitCommand(p Proposal) error {
-	return b.Admit(p.ticket(), Command, int64(p.Size()))
+	return b.Admit(p.BacklogTicket(), Command, int64(p.Size()))
 }
 
 // Pause takes a batch out of the window until Resume. That time does not count as the partition's latency.
