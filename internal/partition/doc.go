@@ -42,8 +42,8 @@
 //     leader's decisions, and reads neither a clock nor a configuration. It appends the batches to
 //     the segments, updates the producers, moves the high watermark, and wakes the fetches that
 //     wait.
-//  4. The Manager's steps (schedule.go) flush the segments in the background, the oldest changes
-//     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
+//  4. The Manager's steps (schedule.go) flush the segments in the background, once they have enough
+//     records (dirty.go). Then they give the write-ahead log a checkpoint, so that its files can be recycled
 //     (flush.go).
 //
 // # How a batch is read

@@ -288,7 +288,7 @@ func TestAKilledNodeLooksIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 				now := c.clk.Now().UnixMilli()
 				c.accepted(claiming(makeBatch(t, batchSpec{records: 100, ts: now}), now))
 				if flushed {
-					c.advance(olderEntriesPause / 2)
+					nd.flush()
 				}
 				c.accepted(claiming(makeBatch(t, batchSpec{records: 100, ts: now + 1000}), now+1000))
 				nd.crash(1, kill)

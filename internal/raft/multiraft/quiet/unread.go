@@ -7,8 +7,8 @@ import (
 )
 
 // Most followers have no consumers, and say so in their acknowledgements. Such a follower learns the commit index of
-// small entries only from the leader's heartbeats. It then applies many entries in one step, and writes them to its
-// segment in one piece. It still syncs and acknowledges each entry at once.
+// small entries only from the leader's heartbeats. It then applies many entries in one step. It still
+// syncs and acknowledges each entry at once.
 
 // unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it.
 var unreadContext = []byte{1}
