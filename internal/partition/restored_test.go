@@ -17,7 +17,8 @@ type nodeCopy struct {
 
 // copyStopped stops a node, copies it, and starts it again.
 func (nd *node) copyStopped() nodeCopy {
-	nd.c.advance(10 * time.Second) // flushed, and in a checkpoint
+	nd.c.advance(10 * time.Second)
+	nd.flush()
 	nd.down(0, true)
 	saved := nodeCopy{nd.fs.CrashClone(0), nd.cp}
 	nd.open()
