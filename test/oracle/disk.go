@@ -53,7 +53,7 @@ func (d *Disk) Batches(tp TP, visit func(batches []byte) error) error {
 			return err
 		}
 
-		_ = record.Each(content, func(h record.Header, _ []byte) error { // visit judges any other bytes.
+		_ = record.Each(content, func(h record.Header, _ []byte) error { // visit checks any other bytes.
 			end = max(end, h.LastOffset()+1)
 			return nil
 		})

@@ -2,7 +2,7 @@ package multiraft
 
 // corruption tracks the corruption that a running replica knows of. Corrupt records can be repaired, so they only make
 // the replica ineligible for a while. A corrupt log also puts it in quarantine, which ends with fencing. The zero value
-// is a sound replica.
+// is an intact replica.
 //
 // Invariant: a replica whose log is corrupt never becomes eligible again.
 type corruption struct {
