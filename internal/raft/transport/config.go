@@ -17,7 +17,7 @@ import (
 const (
 	// ProtocolVersion is the newest version of the peer protocol that this code supports, and MinProtocolVersion the
 	// oldest, which is that of release 0.8.0. Two nodes can talk to each other if their ranges overlap.
-	ProtocolVersion    = 8
+	ProtocolVersion    = 9
 	MinProtocolVersion = 8
 
 	// LeastCalls is how many concurrent calls and streams every node accepts on one connection.
