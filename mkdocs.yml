@@ -117,6 +117,7 @@ nav:
       - Share groups: internals/share-groups.md
       - Object storage: internals/bucket.md
       - Cluster links: internals/links.md
+      - Feature rules: internals/feature-rules.md
       - Admin protocol: internals/admin-protocol.md
       - Shared limits: internals/shared-limits.md
       - Write-ahead log format: internals/wal-format.md

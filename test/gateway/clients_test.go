@@ -135,8 +135,8 @@ func TestTheManualsCurlCommands(t *testing.T) {
 	s.queue("packers")
 	page, err := os.ReadFile("../../docs/http.md")
 	s.must(err)
-	// Status 28 is the end of a stream's time. The group has its config already.
-	script := "curl() { command curl --fail-with-body -sS --max-time 5 \"$@\" || [ $? = 28 ]; }; chronik() { :; }\n"
+	// Status 28 is the end of a stream's time.
+	script := "curl() { command curl --fail-with-body -sS --max-time 5 \"$@\" || [ $? = 28 ]; }\n"
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		script += strings.ReplaceAll(block[1], "localhost:8082", s.nodes[0].HTTPAddr())
 	}
