@@ -120,6 +120,7 @@ nav:
       - Feature rules: internals/feature-rules.md
       - Admin protocol: internals/admin-protocol.md
       - Shared limits: internals/shared-limits.md
+      - Rules of operation: internals/operating-rules.md
       - Write-ahead log format: internals/wal-format.md
       - Segment format: internals/segment-format.md
       - Group format: internals/group-format.md

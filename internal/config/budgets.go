@@ -1,7 +1,7 @@
 package config
 
 // A Budget is one share of the node's memory limit. The table below is the only place that divides that limit. Fit, the
-// check at startup, the output of --check and the tables in docs/limits.md all follow from it.
+// check at startup, the output of --check and the tables in the manual all follow from it.
 type Budget int
 
 // The budgets, in the order in which the manual lists them.

@@ -8,14 +8,14 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/docpage"
 )
 
-// documentedMemory has the memory limits that the tables in limits.md have a column for.
+// documentedMemory has the memory limits that the tables in the manual have a column for.
 var documentedMemory = []int64{512 << 20, 1 << 30, 4 << 30, 32 << 30, 256 << 30}
 
-// TestDocsOfBudgets fails when the tables in limits.md differ from what Fit gives a node.
+// TestDocsOfBudgets fails when the tables in the manual differ from what Fit gives a node.
 func TestDocsOfBudgets(t *testing.T) {
 	docpage.CheckPart(t, "docs/limits.md", "capacity", capacityTable())
-	docpage.CheckPart(t, "docs/limits.md", "counted budgets", budgetsTable(false))
-	docpage.CheckPart(t, "docs/limits.md", "overcommitted budgets", budgetsTable(true))
+	docpage.CheckPart(t, "docs/internals/shared-limits.md", "counted budgets", budgetsTable(false))
+	docpage.CheckPart(t, "docs/internals/shared-limits.md", "overcommitted budgets", budgetsTable(true))
 }
 
 // documentedNode returns one of three nodes with default settings. features switches the optional features on.

@@ -20,7 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
-// The limits in docs/limits.md for memory that stays in use.
+// The limits in docs/internals/shared-limits.md for memory that stays in use.
 const (
 	replicaPromise    = 16 << 10
 	connectionPromise = 40 << 10
@@ -69,7 +69,7 @@ func stacksAndHeap() int64 {
 	return heap + int64(m.StackInuse)
 }
 
-// An idle node uses no more memory than docs/limits.md says, whatever it did before. Each step
+// An idle node uses no more memory than docs/internals/shared-limits.md says, whatever it did before. Each step
 // gives it another kind of work.
 func TestIdleNodesUseTheMemoryThatTheLimitsPromise(t *testing.T) {
 	long.Test(t)

@@ -101,7 +101,7 @@ func TestRequestThatDoesNotWaitAllocatesNothing(t *testing.T) {
 }
 
 func TestEveryLimitIsDescribed(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/limits.md")
+	manual, err := os.ReadFile("../../../docs/internals/shared-limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestEveryLimitIsDescribed(t *testing.T) {
 			t.Errorf("limit %d: %+v", limit, d)
 		}
 		if !strings.Contains(string(manual), "`"+d.Label+"`") {
-			t.Errorf("docs/limits.md lacks the label %s", d.Label)
+			t.Errorf("docs/internals/shared-limits.md lacks the label %s", d.Label)
 		}
 		labels[d.Label] = true
 	}
