@@ -121,6 +121,7 @@ nav:
       - Admin protocol: internals/admin-protocol.md
       - Shared limits: internals/shared-limits.md
       - Rules of operation: internals/operating-rules.md
+      - Access control and tools: internals/access-and-tools.md
       - Write-ahead log format: internals/wal-format.md
       - Segment format: internals/segment-format.md
       - Group format: internals/group-format.md
