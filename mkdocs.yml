@@ -119,6 +119,7 @@ nav:
       - Cluster links: internals/links.md
       - Feature rules: internals/feature-rules.md
       - Admin protocol: internals/admin-protocol.md
+      - Passwords: internals/passwords.md
       - Shared limits: internals/shared-limits.md
       - Rules of operation: internals/operating-rules.md
       - Access control and tools: internals/access-and-tools.md

@@ -115,3 +115,27 @@ func (s *ACLs) Cost(f Filter) (n int) {
 	}
 	return n
 }
+
+// ACLsOf yields the ACLs that apply to an identity: its user's, then its groups', then those for all users.
+func (p *Policy) ACLsOf(who Identity) iter.Seq[ACL] {
+	who = p.counted(who)
+	member, denyOnly := who.SplitGroups()
+
+	principals := append([]Principal{who.Principal}, member...)
+	for _, marked := range denyOnly {
+		principals = append(principals, marked[len(denyOnlyMark):])
+	}
+
+	return func(yield func(ACL) bool) {
+		for _, principal := range append(principals, Everyone) {
+			filter := Everything
+			filter.Principal = new(string(principal))
+			for _, acl := range p.ACLs.List(filter) {
+				applies := acl.Permission == Deny || who.inherits(principal)
+				if applies && !yield(acl) {
+					return
+				}
+			}
+		}
+	}
+}

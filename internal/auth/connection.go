@@ -19,6 +19,8 @@ type Connection struct {
 	Certificate string
 	// User is the user logged in to the console. On other connections users authenticate with SASL requests.
 	User string
+	// Account stands for the password of User. Nil means the present one.
+	Account *Account
 	// Token is the token that a client of an HTTP port has presented, or nil.
 	Token *Token
 	// UserAgent is the header of that name from a client of the HTTP gateway.
@@ -57,6 +59,9 @@ type Socket interface {
 	// ClosedByClient says whether the client has closed the connection, even if some of its requests
 	// are still unread.
 	ClosedByClient() bool
+	// CloseWhen makes the server close the connection within seconds once ended returns true, even if the client sends
+	// nothing. Another goroutine calls ended.
+	CloseWhen(ended func() bool)
 	// Linger makes a stopping server half-close the connection at first. The server stops writing, but reads the
 	// client's requests until the client notices the close.
 	Linger()

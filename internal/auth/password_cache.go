@@ -23,18 +23,19 @@ func NewPasswordCache() *PasswordCache {
 	return &PasswordCache{salt: rand.Text(), keys: map[[sha256.Size]byte][]byte{}}
 }
 
-// Knows reports whether a password was added, and is the user's present one. If not, the caller must check it.
-func (c *PasswordCache) Knows(user, password string, users *Users) bool {
+// Known returns the account of a password that was added and is still valid. If it is nil, the caller must check the
+// password.
+func (c *PasswordCache) Known(user, password string, users *Users) *Account {
 	hash := c.hash(user, password)
 
 	c.mu.Lock()
 	key := c.keys[hash]
 	c.mu.Unlock()
-	return key != nil && users.Proves(user, key)
+	return users.ProvenBy(user, key)
 }
 
-// Add remembers a password that has passed its check. It takes milliseconds of CPU time.
-func (c *PasswordCache) Add(user, password string, users *Users) {
+// Add remembers a password that has passed its check, and returns its account. It takes milliseconds of CPU time.
+func (c *PasswordCache) Add(user, password string, users *Users) *Account {
 	hash := c.hash(user, password)
 	key := users.ClientKey(user, password)
 
@@ -44,18 +45,22 @@ func (c *PasswordCache) Add(user, password string, users *Users) {
 		clear(c.keys)
 	}
 	c.keys[hash] = key
+	return users.ProvenBy(user, key)
 }
 
-// KnowsPlain is Knows for a token of the mechanism PLAIN.
-func (c *PasswordCache) KnowsPlain(token []byte, users *Users) bool {
+// KnownPlain is Known for a token of the mechanism PLAIN.
+func (c *PasswordCache) KnownPlain(token []byte, users *Users) *Account {
 	as, user, password, ok := splitPlain(token)
-	return ok && (as == "" || as == user) && c.Knows(user, password, users)
+	if !ok || as != "" && as != user {
+		return nil
+	}
+	return c.Known(user, password, users)
 }
 
 // AddPlain is Add for a token that has passed CheckPlain.
-func (c *PasswordCache) AddPlain(token []byte, users *Users) {
+func (c *PasswordCache) AddPlain(token []byte, users *Users) *Account {
 	_, user, password, _ := splitPlain(token)
-	c.Add(user, password, users)
+	return c.Add(user, password, users)
 }
 
 func (c *PasswordCache) hash(user, password string) [sha256.Size]byte {

@@ -6,7 +6,7 @@ func TestPasswordCacheKnowsOnlyThePresentPassword(t *testing.T) {
 	const added = "\x00alice\x00secret"
 	users := usersOf(t, SCRAM512, "alice", "secret")
 	cache := NewPasswordCache()
-	if cache.KnowsPlain([]byte(added), users) {
+	if cache.KnownPlain([]byte(added), users) != nil {
 		t.Fatal("an empty cache knows a password")
 	}
 	cache.AddPlain([]byte(added), users)
@@ -25,7 +25,7 @@ func TestPasswordCacheKnowsOnlyThePresentPassword(t *testing.T) {
 		{"after a change of the password", added, usersOf(t, SCRAM512, "alice", "new"), false},
 		{"after the user's deletion", added, users.With(nil, UserChange{"alice", SCRAM512, nil}), false},
 	} {
-		if got := cache.KnowsPlain([]byte(c.token), c.users); got != c.want {
+		if got := cache.KnownPlain([]byte(c.token), c.users) != nil; got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}

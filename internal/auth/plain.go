@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"crypto/subtle"
 	"errors"
 	"strings"
 )
@@ -47,12 +46,7 @@ func splitPlain(token []byte) (as, user, password string, ok bool) {
 // SCRAM. It takes milliseconds of CPU time, for unknown users too. The error matches
 // ErrCredentials.
 func CheckPassword(user, password string, users *Users) error {
-	mechanism, c := users.strongest(user)
-	known := c != nil
-	if !known {
-		c = users.decoy(user, mechanism)
-	}
-	if !c.Check(mechanism, password) || !known {
+	if users.ProvenBy(user, users.ClientKey(user, password)) == nil {
 		return ErrCredentials
 	}
 	return nil
@@ -68,21 +62,24 @@ func (u *Users) strongest(user string) (Mechanism, *Credential) {
 }
 
 // ClientKey derives SCRAM's ClientKey from a user's password. Nodes store only the hash of this
-// key. The result is nil if there is no such user. It takes milliseconds of CPU time.
+// key. It takes milliseconds of CPU time, for unknown users too.
 func (u *Users) ClientKey(user, password string) []byte {
 	m, c := u.strongest(user)
 	if c == nil {
-		return nil
+		c = u.decoy(user, m)
 	}
-	salted, err := m.salted(password, c.Salt, c.Iterations)
-	if err != nil {
-		return nil
-	}
-	return m.mac(salted, "Client Key")
+
+	_, key, _ := DeriveCredential(m, password, c.Salt, c.Iterations) // After an error the key is nil, and proves nothing.
+	return key
 }
 
-// Proves reports whether a key is the ClientKey of a user's present password.
-func (u *Users) Proves(user string, key []byte) bool {
-	m, c := u.strongest(user)
-	return c != nil && subtle.ConstantTimeCompare(m.sum(key), c.StoredKey) == 1
+// ProvenBy returns the account of the user's valid password that has a ClientKey, or nil if there is none.
+func (u *Users) ProvenBy(user string, clientKey []byte) *Account {
+	m, _ := u.strongest(user)
+	for _, p := range u.passwords(user, m) {
+		if clientKey != nil && p.provenBy(m, clientKey) {
+			return p.account
+		}
+	}
+	return nil
 }

@@ -96,11 +96,8 @@ func (m Mechanism) sum(b []byte) []byte {
 func NewCredential(m Mechanism, password string, iterations int) (*Credential, error) {
 	salt := make([]byte, SaltBytes)
 	rand.Read(salt) // never fails
-	salted, err := m.salted(password, salt, iterations)
-	if err != nil {
-		return nil, err
-	}
-	return FromSalted(m, salt, salted, iterations), nil
+	c, _, err := DeriveCredential(m, password, salt, iterations)
+	return c, err
 }
 
 func (m Mechanism) salted(password string, salt []byte, iterations int) ([]byte, error) {
@@ -114,13 +111,19 @@ func FromSalted(m Mechanism, salt, salted []byte, iterations int) *Credential {
 	return &Credential{Salt: salt, StoredKey: m.sum(client), ServerKey: m.mac(salted, "Server Key"), Iterations: iterations}
 }
 
-// Check says whether a password is the right one. It takes milliseconds of CPU time.
-func (c *Credential) Check(m Mechanism, password string) bool {
-	salted, err := m.salted(password, c.Salt, c.Iterations)
+// DeriveCredential returns the credential and the ClientKey of a password, for a given salt. It takes milliseconds of CPU
+// time.
+func DeriveCredential(m Mechanism, password string, salt []byte, iterations int) (c *Credential, clientKey []byte, err error) {
+	salted, err := m.salted(password, salt, iterations)
 	if err != nil {
-		return false
+		return nil, nil, err
 	}
-	return subtle.ConstantTimeCompare(m.sum(m.mac(salted, "Client Key")), c.StoredKey) == 1
+	return FromSalted(m, salt, salted, iterations), m.mac(salted, "Client Key"), nil
+}
+
+// provenBy reports whether a key is the ClientKey of the credential's password.
+func (c *Credential) provenBy(m Mechanism, clientKey []byte) bool {
+	return subtle.ConstantTimeCompare(m.sum(clientKey), c.StoredKey) == 1
 }
 
 // ErrCredentials refuses a client. It is the same for an unknown user and for a wrong password.
@@ -137,7 +140,8 @@ type SCRAM struct {
 	nonce     func() string
 
 	user       string
-	credential *Credential
+	account    *Account    // nil until the client has authenticated
+	credential *Credential // the one whose salt the client was told, which may be a decoy
 	gs2        string
 	authText   string    // the text that both sides sign, without the end of the last message
 	nonces     [2]string // valid in the client's final message: both sides' nonces, alone or after the client's own
@@ -152,6 +156,9 @@ func NewSCRAM(m Mechanism, users func() *Users) *SCRAM {
 // User returns the name that the client claims, or "" before it has sent one. Only Step says
 // whether the claim is true.
 func (s *SCRAM) User() string { return s.user }
+
+// Account returns the account of the password that the client has proven, or nil.
+func (s *SCRAM) Account() *Account { return s.account }
 
 // Step handles a client's message and returns the response. user is set after the final message, once the client has
 // authenticated. The error matches ErrCredentials if the message is well-formed but the client is rejected.
@@ -231,15 +238,21 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it does not belong to the first one", errSCRAM)
 	}
 	text := s.authText + without
-	signature := s.mechanism.mac(s.credential.StoredKey, text)
-	key := make([]byte, len(proof))
-	subtle.XORBytes(key, proof, signature)
-	// The credential may be a decoy, or may have been changed since the first message.
-	present := s.credential.Same(s.users().Credential(s.user, s.mechanism))
-	if subtle.ConstantTimeCompare(s.mechanism.sum(key), s.credential.StoredKey) != 1 || !present {
-		return nil, ErrCredentials
+	// Only the passwords that are valid now count. A decoy takes the same time, and matches no proof.
+	valid := s.users().passwords(s.user, s.mechanism)
+	if valid == nil {
+		valid = []password{{Credential: s.credential}}
 	}
-	return []byte("v=" + base64.StdEncoding.EncodeToString(s.mechanism.mac(s.credential.ServerKey, text))), nil
+
+	key := make([]byte, len(proof))
+	for _, p := range valid {
+		subtle.XORBytes(key, proof, s.mechanism.mac(p.StoredKey, text))
+		if p.provenBy(s.mechanism, key) && p.account != nil {
+			s.account = p.account
+			return []byte("v=" + base64.StdEncoding.EncodeToString(s.mechanism.mac(p.ServerKey, text))), nil
+		}
+	}
+	return nil, ErrCredentials
 }
 
 // saslName decodes a name, in which =2C stands for a comma and =3D for an equals sign.

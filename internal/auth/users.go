@@ -14,6 +14,7 @@ import (
 	"math/big"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/chronik-go/chronik/internal/base/cow"
@@ -25,6 +26,8 @@ type Credential struct {
 	Salt                 []byte
 	StoredKey, ServerKey []byte
 	Iterations           int
+	// Old is nil unless the credential was set by a rotation.
+	Old *OldPassword
 }
 
 // Valid returns an error if the credential is invalid for a mechanism.
@@ -38,6 +41,8 @@ func (c *Credential) Valid(m Mechanism) error {
 		return fmt.Errorf("a salt of %d bytes: 1 to %d are allowed", len(c.Salt), maxSalt)
 	case len(c.StoredKey) != m.size() || len(c.ServerKey) != m.size():
 		return fmt.Errorf("keys of %d and %d bytes: %s has %d", len(c.StoredKey), len(c.ServerKey), m, m.size())
+	case c.Old != nil:
+		return c.old().Valid(m)
 	}
 	return nil
 }
@@ -73,21 +78,25 @@ type Users struct {
 	by     cow.Map[string, userEntry]
 	forms  map[form]int // the number of credentials of each form, for decoy
 	ended  []EndedLogin // the revoked console sessions, sorted by Ends and ID
+	now    time.Time    // see AsOf
 }
 
 type userEntry struct {
 	account     *Account
+	oldAccount  *Account // that of Credential.Old; never nil
 	credentials map[Mechanism]*Credential
 }
 
-// Account identifies a user from its creation to its deletion, whatever its passwords are. A later
-// user with the same name has another Account. Accounts are compared as pointers. They exist in a
-// node's memory only, like the connections that refer to them.
+// Account stands for a user's password in the connections that have authenticated with it. They are served for as long
+// as the user has that Account. A PasswordChange gives the user another one, and so does a deletion with a new creation.
+// Kafka's API does not, because it can't tell another password from the same one with a new salt.
+//
+// Accounts are compared as pointers. They exist in a node's memory only, like the connections that refer to them.
 type Account struct {
 	_ byte // pointers to values without a size may be equal
 }
 
-// Account returns the account of a user, nil if there is no such user.
+// Account returns the account of a user's present password, nil if there is no such user.
 func (u *Users) Account(name string) *Account {
 	if u == nil {
 		return nil
@@ -96,8 +105,7 @@ func (u *Users) Account(name string) *Account {
 }
 
 // Succeeding returns a copy of u that reuses the Accounts of the set earlier. It is used when the changes between the
-// two sets are unknown. A user keeps its account if it has kept a credential. Any other user may have been deleted and
-// created again.
+// two sets are unknown. A password keeps its account if it has kept a credential. Any other one may have been replaced.
 func (u *Users) Succeeding(earlier *Users) *Users {
 	if u == nil || earlier == nil {
 		return u
@@ -105,10 +113,10 @@ func (u *Users) Succeeding(earlier *Users) *Users {
 	next, by := *u, u.by.Edit()
 	for name, now := range u.by.All() {
 		for m, c := range now.credentials {
-			if c.Same(earlier.Credential(name, m)) {
-				by.Put(name, userEntry{earlier.Account(name), now.credentials})
-			}
+			now.account = cmp.Or(earlier.accountWith(name, m, c), now.account)
+			now.oldAccount = cmp.Or(earlier.accountWith(name, m, c.old()), now.oldAccount)
 		}
+		by.Put(name, now)
 	}
 	next.by = by.Map()
 	return &next
@@ -215,11 +223,12 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 	}
 	by := next.by.Edit()
 	for _, c := range changes {
-		was := by.At(c.User)
-		account, mine := was.account, maps.Clone(was.credentials)
-		if account == nil {
-			account, mine = new(Account), map[Mechanism]*Credential{}
+		entry := by.At(c.User)
+		if entry.account == nil {
+			entry = userEntry{new(Account), new(Account), map[Mechanism]*Credential{}}
 		}
+		mine := maps.Clone(entry.credentials)
+		entry.credentials = mine
 		if old := mine[c.Mechanism]; old != nil {
 			if f := formOf(c.Mechanism, old); next.forms[f] > 1 {
 				next.forms[f]--
@@ -234,7 +243,7 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 			delete(mine, c.Mechanism)
 		}
 		if len(mine) > 0 {
-			by.Put(c.User, userEntry{account, mine})
+			by.Put(c.User, entry)
 		} else {
 			by.Delete(c.User)
 		}

@@ -43,7 +43,7 @@ func (c *Conn) Close() {
 // open connects to the broker, or reuses the previous connection if the client is the same. A degraded node
 // always reconnects, because its broker closes long-lived connections.
 func (c *Conn) open(cfg *Config, who Client) {
-	same := c.who.User == who.User && c.who.Certificate == who.Certificate && c.who.Token.Equal(who.Token)
+	same := c.who.User == who.User && c.who.Account == who.Account && c.who.Certificate == who.Certificate && c.who.Token.Equal(who.Token)
 	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Unhealthy() {
 		return
 	}
@@ -83,8 +83,8 @@ func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (a
 	finish, _, err := x.conn.begin(ctx, req.Key(), req.GetVersion(), req.AppendTo(frame))
 	if err != nil {
 		x.conn.broken = true
-		if x.conn.who.Token != nil {
-			if _, refused := x.admit(); refused != nil { // The token has expired during a wait.
+		if x.conn.who.Token != nil || x.conn.who.User != "" {
+			if _, refused := x.admit(); refused != nil { // The token or the password has ended during a wait.
 				return answer, refused
 			}
 		}

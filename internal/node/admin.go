@@ -135,12 +135,19 @@ func (i identities) ByCertificate(shown *x509.Certificate) (auth.Principal, erro
 }
 
 // ByPassword implements httpserver.Identities.
-func (i identities) ByPassword(ctx context.Context, user, password string) error {
+func (i identities) ByPassword(ctx context.Context, user, password string) (*auth.Account, error) {
 	b := i.broker()
 	if b == nil {
-		return httpserver.ErrNotReady
+		return nil, httpserver.ErrNotReady
 	}
 	return b.Guard().CheckPassword(ctx, user, password)
+}
+
+// NoteUse implements httpserver.Identities.
+func (i identities) NoteUse(client auth.Connection, service string) {
+	if b := i.broker(); b != nil {
+		b.NotePasswordUse(client, service)
+	}
 }
 
 // ByToken implements httpserver.Identities.

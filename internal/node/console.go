@@ -40,10 +40,11 @@ func (n *Node) ConsoleBrokers() string {
 
 // Users returns the users of the cluster, nil until the node is ready.
 func (n *Node) Users() *auth.Users {
-	if (identities{n}).broker() == nil {
+	b := identities{n}.broker()
+	if b == nil {
 		return nil
 	}
-	return n.core.Load().metadata.Image().Users
+	return b.Guard().Users()
 }
 
 // EndLogin revokes a console session on all nodes before it expires.

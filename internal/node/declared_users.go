@@ -29,7 +29,7 @@ func (n *Node) declareUsers(c *Core, d declaration) {
 }
 
 func (n *Node) changeDeclaredUsers(c *Core, d declaration) error {
-	changes, err := d.changes(c.metadata.Image().Users)
+	changes, err := d.changes(c.broker.Guard().Users())
 	if err != nil || len(changes) == 0 {
 		return err
 	}

@@ -100,7 +100,7 @@ func start(t *testing.T, size int) *cluster {
 		cfg.Remote.URL = "file://" + bucket
 		cfg.Kafka = map[string]string{
 			config.OAuthKeys: provider.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience,
-			config.SASLMechanisms: auth.OAuthBearer, config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:ann",
+			config.SASLMechanisms: auth.OAuthBearer + "," + auth.SCRAMSHA512, config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:ann",
 			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 			"group.initial.rebalance.delay.ms": "0",
 		}

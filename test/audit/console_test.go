@@ -90,6 +90,7 @@ func (c *cluster) useSchemaPages(m *member) {
 func (c *cluster) useAccessPages(m *member) {
 	const acl = "who=User:cy&kind=Topic&name=orders&op=Read&pattern=Literal"
 	c.submit(m, "/access/user", "user=cy&password=a+long+password", audit.CredentialChanged, "user=cy mechanism=2")
+	c.changePasswords(m)
 	c.confirm(m, "/access/add", acl, audit.ACLCreated, "")
 	c.confirm(m, "/access/remove", acl, audit.ACLDeleted, "")
 	c.confirm(m, "/access/grant", "role=producer&who=cy&topic=orders", audit.ACLCreated, "")

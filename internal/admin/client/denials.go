@@ -259,5 +259,11 @@ func (l Lack) Remedy() string {
 	for _, g := range all[:min(len(all), maxGrants)] {
 		lines = append(lines, fmt.Sprintf("  chronik acl allow %s %s %s", Quoted(who), strings.Join(g.operations, ","), g.flag()))
 	}
+	if slices.Contains(l.Missing, OnCluster(auth.Alter)) {
+		lines = append(lines, AlterWarning)
+	}
 	return strings.Join(lines, "\n")
 }
+
+// AlterWarning goes with every hint that names Alter on the cluster.
+const AlterWarning = "That permission gives access to every record, so it is better to ask an administrator to make the change."

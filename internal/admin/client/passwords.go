@@ -29,12 +29,11 @@ func (s *Cluster) ComparePassword(ctx context.Context, user, password string) (P
 	}
 	query := adminapi.PasswordQuery{StoredKeys: map[int8][]byte{}}
 	for _, c := range stored {
-		m := auth.Mechanism(c.Mechanism)
-		key, err := saltPassword(m, password, c.Salt, c.Iterations)
+		credential, _, err := auth.DeriveCredential(auth.Mechanism(c.Mechanism), password, c.Salt, c.Iterations)
 		if err != nil {
 			return PasswordUnknown, err
 		}
-		query.StoredKeys[c.Mechanism] = auth.FromSalted(m, c.Salt, key, c.Iterations).StoredKey
+		query.StoredKeys[c.Mechanism] = credential.StoredKey
 	}
 	if stored, err = s.askPassword(ctx, user, query); err != nil || len(stored) == 0 {
 		return PasswordUnknown, err

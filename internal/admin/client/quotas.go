@@ -68,6 +68,17 @@ type Quota struct {
 	Limits map[string]float64 `json:"quotas"`
 }
 
+// Settings writes the limits as chronik quota set takes them.
+func (q Quota) Settings() string {
+	var settings []string
+	for _, k := range QuotaKinds {
+		if v, ok := q.Limits[k.Key]; ok {
+			settings = append(settings, k.Name+"="+k.Format(v))
+		}
+	}
+	return strings.Join(settings, " ")
+}
+
 // Quotas lists all quotas, or those of one entity if who is not empty.
 func (s *Cluster) Quotas(ctx context.Context, who Entity) ([]Quota, error) {
 	req := kmsg.NewPtrDescribeClientQuotasRequest()

@@ -22,6 +22,8 @@ import (
 type User struct {
 	User       string   `json:"user"`
 	Mechanisms []string `json:"mechanisms"`
+	// Rotation is nil unless the user has two passwords.
+	Rotation *adminapi.Rotation `json:"rotation,omitempty"`
 }
 
 // Typed returns the name as users type it.
@@ -40,6 +42,9 @@ func (s *Cluster) Users(ctx context.Context, names ...string) ([]User, error) {
 		for _, c := range r.CredentialInfos {
 			row.Mechanisms = append(row.Mechanisms, auth.Mechanism(c.Mechanism).String())
 		}
+		if rotation, err := adminapi.Get[adminapi.Rotation](&r.UnknownTags, adminapi.PasswordChangeTag); err == nil {
+			row.Rotation = &rotation
+		}
 		if len(row.Mechanisms) > 0 {
 			rows = append(rows, row)
 		}
@@ -52,6 +57,7 @@ type describedUser = kmsg.DescribeUserSCRAMCredentialsResponseResult
 
 func (s *Cluster) describeUsers(ctx context.Context, names ...string) ([]describedUser, error) {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	req.UnknownTags.Set(adminapi.PasswordChangeTag, nil)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
 	}
@@ -80,7 +86,7 @@ func (s *Cluster) MayChangeUser(ctx context.Context, user string) error {
 // Kafka's tools.
 const userIterations = auth.MinIterations
 
-// SetPassword creates a user, or changes a user's password.
+// SetPassword creates a user, or changes a user's password, through Kafka's API. That closes no connection.
 func (s *Cluster) SetPassword(ctx context.Context, user, password string) error {
 	known, err := s.describeUsers(ctx, user)
 	if err != nil && !Denied(err) {

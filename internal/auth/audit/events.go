@@ -68,6 +68,9 @@ const (
 	FileCollected      Event = "a file was collected for a debug bundle"
 )
 
+// ClientsDisconnected is logged by each node that has closed connections for an administrator.
+const ClientsDisconnected Event = "clients were disconnected"
+
 // Declaration says what an API, a tag or a route writes to the audit log. The zero value declares nothing, which tests
 // reject.
 type Declaration struct {

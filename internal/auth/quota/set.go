@@ -198,9 +198,11 @@ func (s *Set) Entities() []Entity {
 	if s == nil {
 		return nil
 	}
-	return slices.SortedFunc(s.by.Keys(), func(a, b Entity) int {
-		return cmp.Or(comparePart(a.User, b.User), comparePart(a.Client, b.Client), comparePart(a.IP, b.IP))
-	})
+	return slices.SortedFunc(s.by.Keys(), compareEntities)
+}
+
+func compareEntities(a, b Entity) int {
+	return cmp.Or(comparePart(a.User, b.User), comparePart(a.Client, b.Client), comparePart(a.IP, b.IP))
 }
 
 func comparePart(a, b Part) int {

@@ -12,6 +12,9 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
 		UncleanTag:     audit.Logs(audit.UncleanElection),
 
+		ConnectionsTag:    audit.Logs(audit.ClientsDisconnected),
+		PasswordChangeTag: audit.Logs(audit.CredentialChanged),
+
 		DeletionsTag: audit.Exempt("it changes nothing, and a policy's refusal is logged as that of a dry run"),
 		PasswordTag:  audit.Exempt("it changes nothing, and a mismatch is logged as an authentication failure"),
 		RelayTag:     audit.Exempt("the named node logs each relayed request"),

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/quota"
 )
 
 // Need is an operation on a resource.
@@ -21,6 +22,8 @@ type CallerQuery struct {
 	Needs []Need `json:"needs"`
 	// Attempt says that the client is about to make a change, so that a denial is logged.
 	Attempt bool `json:"attempt,omitempty"`
+	// Rules asks for Caller.Rules.
+	Rules bool `json:"rules,omitempty"`
 }
 
 // Caller tells a client who it is for the responding node.
@@ -48,4 +51,21 @@ type Caller struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Allowed says for each need of a CallerQuery whether the client has it. It is empty if there are more than MaxNeeds.
 	Allowed []bool `json:"allowed,omitempty"`
+	// Rules is nil unless a CallerQuery has asked for it.
+	Rules *CallerRules `json:"rules,omitempty"`
+}
+
+// MaxRules bounds the ACLs and the quotas in a CallerRules.
+const MaxRules = 1000
+
+// CallerRules has the ACLs and quotas that apply to a client.
+type CallerRules struct {
+	// Mode is the value of authorizer.mode.
+	Mode string `json:"mode"`
+	// ACLs are those of the user, of its groups, and of all users.
+	ACLs []auth.ACL `json:"acls"`
+	// Quotas are those of the user and of its address, and the defaults. Those for a client id of any user are left out.
+	Quotas []quota.Change `json:"quotas"`
+	// Truncated says that there are more.
+	Truncated bool `json:"truncated,omitempty"`
 }

@@ -107,6 +107,14 @@ const (
 	// the response.
 	PasswordTag uint32 = 0x63_6876
 
+	// PasswordChangeTag has a PasswordCommand in IncrementalAlterConfigs, and a PasswordResult in the response. It is
+	// empty in DescribeUserSCRAMCredentials, whose response then has a Rotation on each user with two passwords.
+	PasswordChangeTag uint32 = 0x63_6856
+
+	// ConnectionsTag has a ConnectionQuery in IncrementalAlterConfigs, and a ConnectionList in the response. The
+	// selected connections are closed unless the request has ValidateOnly.
+	ConnectionsTag uint32 = 0x63_684f
+
 	// ClaimsTag is empty in DescribeQuorum, and has a list of Claim in the response.
 	ClaimsTag uint32 = 0x63_6877
 

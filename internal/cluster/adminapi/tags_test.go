@@ -21,6 +21,8 @@ var pinned = map[uint32]byte{
 	DeadLetterTag: 'z', PasswordTag: 'v',
 	RelayTag: 'y',
 
+	PasswordChangeTag: 'V', ConnectionsTag: 'O',
+
 	// These are no admin protocol, but their numbers are taken.
 	0x63_6872: 'r', // a topic's id in a request that a node forwards
 	0x63_6873: 's', // counts in the stored records of share groups

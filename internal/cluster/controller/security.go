@@ -166,6 +166,10 @@ func (u *userChanges) decide(ch *controllerpb.AskChangeUsers_Change) (bytes int,
 		return encodedSize(login) + timestampBytes, nil
 	}
 
+	if ch.Password != nil {
+		return u.changePassword(ch.Password)
+	}
+
 	change, err := credentialFromProto(ch.Credential, ch.Remove)
 	if err != nil {
 		return 0, reject(ErrInvalidRequest, "%v", err)
@@ -184,22 +188,16 @@ func (u *userChanges) decide(ch *controllerpb.AskChangeUsers_Change) (bytes int,
 // set adds a credential to the command. It also removes the credentials that the new one invalidates, unless the
 // request names them.
 func (u *userChanges) set(change auth.UserChange, encoded *controllerpb.Credential) (bytes int, rejection *Error) {
-	users := u.round.builder.Users()
-	if growsImage(users, change) {
-		if err := u.round.checkImageSize(); err != nil {
-			return 0, err
-		}
+	if err := u.checkNotRotating(change.User); err != nil {
+		return 0, err
 	}
-	if !users.Has(change.User) && !u.added[change.User] {
-		if count := users.Len() + len(u.added); count >= u.round.cfg.Limits.Users {
-			return 0, reject(ErrPolicy, "the cluster has %d users, which is the limit", count)
-		}
-		u.added[change.User] = true
+	if err := u.checkLimits(change); err != nil {
+		return 0, err
 	}
 
 	u.op.Set = append(u.op.Set, encoded)
 	bytes = encodedSize(encoded)
-	for _, old := range invalidatedCredentials(users, change) {
+	for _, old := range invalidatedCredentials(u.round.builder.Users(), change) {
 		if !u.requested[keyOf(old)] {
 			u.op.Remove = append(u.op.Remove, old)
 			bytes += encodedSize(old)
@@ -208,12 +206,30 @@ func (u *userChanges) set(change auth.UserChange, encoded *controllerpb.Credenti
 	return bytes, nil
 }
 
+// checkLimits rejects a credential for which the image has no room, and counts its user if that is new.
+func (u *userChanges) checkLimits(change auth.UserChange) *Error {
+	users := u.round.builder.Users()
+	if growsImage(users, change) {
+		if err := u.round.checkImageSize(); err != nil {
+			return err
+		}
+	}
+
+	if !users.Has(change.User) && !u.added[change.User] {
+		if count := users.Len() + len(u.added); count >= u.round.cfg.Limits.Users {
+			return reject(ErrPolicy, "the cluster has %d users, which is the limit", count)
+		}
+		u.added[change.User] = true
+	}
+	return nil
+}
+
 // growsImage reports whether a credential counts as an addition, which is rejected once the image has reached its
 // size limit. A password change with a salt of the usual length does not count.
 func growsImage(users *auth.Users, c auth.UserChange) bool {
 	const usualSalt = 40
 	old := users.Credential(c.User, c.Mechanism)
-	return old == nil || len(c.Credential.Salt) > max(len(old.Salt), usualSalt)
+	return old == nil || len(c.Credential.Salt) > max(len(old.Salt), usualSalt) || c.Credential.Old != nil && old.Old == nil
 }
 
 // credentialKey identifies a credential: a user has one for each mechanism.
@@ -323,7 +339,7 @@ func applyChangeUsers(b *metadata.Builder, op *controllerpb.ChangeUsers) (corrup
 		addSuperUsers(b, changes)
 	}
 	users := b.Users().With(op.Secret, changes...).WithEnded(endedFromProto(op.EndedLogins), op.Now)
-	b.PutUsers(users, op.First)
+	b.PutUsers(users.WithNewAccounts(op.NewPasswords...), op.First)
 	return nil
 }
 
@@ -433,6 +449,7 @@ func credentialProto(user string, m auth.Mechanism, c *auth.Credential) *control
 		p.StoredKey = c.StoredKey
 		p.ServerKey = c.ServerKey
 		p.Iterations = int32(c.Iterations)
+		p.Old = oldPasswordProto(c.Old)
 	}
 	return p
 }
@@ -451,6 +468,7 @@ func credentialFromProto(p *controllerpb.Credential, remove bool) (auth.UserChan
 		return c, nil
 	}
 	c.Credential = &auth.Credential{Salt: p.Salt, StoredKey: p.StoredKey, ServerKey: p.ServerKey, Iterations: int(p.Iterations)}
+	c.Credential.Old = oldPasswordFromProto(p.Old)
 	return c, c.Credential.Valid(c.Mechanism)
 }
 

@@ -3,6 +3,7 @@ package access
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -16,7 +17,7 @@ type Caller struct {
 
 	// user is the cluster user that the client authenticated as with a password, or empty.
 	user string
-	// account is the account of that user. It is nil if the web console makes a request for a user that was not in this
+	// account stands for the password that it has used. It is nil if the web console makes a request for a user that was not in this
 	// node's metadata yet. Such a Caller is used for only one request.
 	account *auth.Account
 	// token is nil unless the client has authenticated with one. Its permissions end at until, unless that is zero.
@@ -24,6 +25,8 @@ type Caller struct {
 	until time.Time
 	// kerberos says that the client has authenticated with a ticket.
 	kerberos bool
+	// disconnected says that an administrator has ended the connection.
+	disconnected atomic.Bool
 
 	mu     sync.Mutex
 	policy *auth.Policy // the policy that the cache below is valid for
@@ -50,15 +53,11 @@ func (c *Caller) NeedsACLs() bool { return c.token != nil && c.token.NeedsACLs }
 // deleted at any time.
 func (c *Caller) HasAccount() bool { return c.user != "" }
 
-// deleted says whether the caller has authenticated as a user that is not among users. A later user
-// with the same name does not count.
-func (c *Caller) deleted(users *auth.Users) bool {
-	if c.user == "" {
-		return false
-	}
-	now := users.Account(c.user)
-	return now == nil || c.account != nil && now != c.account
-}
+// Account returns the account of the caller's password, or nil.
+func (c *Caller) Account() *auth.Account { return c.account }
+
+// Disconnect makes the caller's requests fail, also those that wait. Any goroutine may call it.
+func (c *Caller) Disconnect() { c.disconnected.Store(true) }
 
 type resource struct {
 	kind auth.ResourceType

@@ -35,8 +35,7 @@ type Login struct {
 	claimed   string // the name that the client claims; empty if it has sent none
 	scram     *auth.SCRAM
 	kerberos  *kerberos.Exchange
-	users     *auth.Users // the users that the password was last checked against
-	badToken  bool        // the client has been told that its token is refused
+	badToken  bool // the client has been told that its token is refused
 }
 
 // NewLogin begins the client's first authentication.
@@ -99,10 +98,7 @@ func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRe
 		l.kerberos = l.session.guard.cfg.Kerberos.NewExchange()
 	}
 	if m := auth.ParseMechanism(req.Mechanism); m != 0 {
-		l.scram = auth.NewSCRAM(m, func() *auth.Users {
-			l.users = l.session.guard.cfg.Image().Users
-			return l.users
-		})
+		l.scram = auth.NewSCRAM(m, l.session.guard.Users)
 	}
 	return resp, nil
 }
@@ -142,11 +138,13 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 	g := l.session.guard
 	began := g.cfg.Clock.Now()
 	var user string
+	var account *auth.Account
 	var bearer *auth.Token
 	switch {
 	case l.scram != nil:
 		answer, user, err = l.scram.Step(token)
 		l.claimed = l.scram.User()
+		account = l.scram.Account()
 	case l.kerberos != nil:
 		answer, user, err = l.kerberos.Step(token, clock.Likely(g.cfg.Clock))
 		l.claimed = l.kerberos.Principal()
@@ -156,10 +154,10 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 		}
 	default:
 		l.claimed = auth.PlainUser(token)
-		user, err = l.checkPlain(ctx, token)
+		user, account, err = l.checkPlain(ctx, token)
 	}
 	if err == nil && user != "" {
-		err = l.session.loggedIn(user, l.users.Account(user), l.mechanism, bearer)
+		err = l.session.loggedIn(user, account, l.mechanism, bearer)
 	}
 	if err != nil {
 		_ = clock.Sleep(ctx, g.cfg.Clock, loginDelay-g.cfg.Clock.Now().Sub(began))
@@ -214,11 +212,10 @@ func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, toke
 var errBadToken = errors.New("the token was refused")
 
 // checkPlain checks the user name and password in a SASL/PLAIN message.
-func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
+func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, account *auth.Account, err error) {
 	guard := l.session.guard
-	l.users = guard.cfg.Image().Users
-	if guard.passwords.KnowsPlain(token, l.users) {
-		return auth.PlainUser(token), nil
+	if known := guard.passwords.KnownPlain(token, guard.Users()); known != nil {
+		return auth.PlainUser(token), known, nil
 	}
 
 	holder := l.session.conn.Holder // A place in the queue counts too, because each check is short.
@@ -226,12 +223,11 @@ func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err 
 	defer holder.Add(waits.PasswordChecks, -1)
 
 	err = guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
-		l.users = users
 		user, err = auth.CheckPlain(token, users)
 		if err == nil {
-			guard.passwords.AddPlain(token, users)
+			account = guard.passwords.AddPlain(token, users)
 		}
 		return err
 	})
-	return user, err
+	return user, account, err
 }

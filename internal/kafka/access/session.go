@@ -1,11 +1,13 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +25,8 @@ type Session struct {
 	guard *Guard
 	conn  auth.Connection
 	who   *Caller
+	// latest is who, for other goroutines.
+	latest atomic.Pointer[Caller]
 
 	// These fields are set once the client has authenticated. since is the time of the authentication. expires is when
 	// the client must re-authenticate, or zero if it never has to.
@@ -45,18 +49,22 @@ func (g *Guard) Connect(client auth.Connection) *Session {
 	s.who = NewCaller(client.Identity(), s.host())
 	if client.User != "" {
 		s.user = client.User
-		s.who.user, s.who.account = client.User, g.cfg.Image().Users.Account(client.User)
+		s.who.user, s.who.account = client.User, cmp.Or(client.Account, g.cfg.Image().Users.Account(client.User))
 	}
 	if client.Token != nil {
 		s.who.token = client.Token
 		s.who.until = client.Token.Until
 	}
 	s.isNew = g.cfg.Image().Quotas.ForIP(s.who.Host)
+	s.latest.Store(s.who)
 	return s
 }
 
 // Caller returns the client that makes the next request.
 func (s *Session) Caller() *Caller { return s.who }
+
+// LatestCaller is Caller for any goroutine.
+func (s *Session) LatestCaller() *Caller { return s.latest.Load() }
 
 // LoggedIn says whether the client has authenticated, with a password, a token or a ticket.
 func (s *Session) LoggedIn() bool { return s.user != "" }
@@ -111,6 +119,7 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 		s.expires = now.Add(config.Milliseconds(ms))
 	}
 	s.who = NewCaller(auth.User(user).Alone(), s.host())
+	defer s.latest.Store(s.who)
 	if mechanism == auth.GSSAPI { // The KDC has the account, so the cluster's users do not matter.
 		s.who.kerberos = true
 		return nil
@@ -132,10 +141,11 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 	return nil
 }
 
-// Check returns an error if the client must re-authenticate before this request, or if its user was
-// deleted.
+// Check returns an error if the client must re-authenticate before this request, or if its connection was
+// revoked.
 func (s *Session) Check(ctx context.Context, key int16) error {
-	if s.user == "" && s.who.token == nil || s.refused != nil {
+	hasNoLogin := s.user == "" && s.who.token == nil
+	if hasNoLogin && !s.who.disconnected.Load() || s.refused != nil {
 		return s.refused
 	}
 	err := s.sessionEnded(key)
@@ -146,8 +156,8 @@ func (s *Session) Check(ctx context.Context, key int16) error {
 }
 
 func (s *Session) sessionEnded(key int16) error {
-	if s.who.deleted(s.guard.cfg.Image().Users) {
-		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, s.user)
+	if err := s.guard.CheckRevoked(s.who); err != nil {
+		return err
 	}
 	if key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate) {
 		return nil
@@ -158,17 +168,37 @@ func (s *Session) sessionEnded(key int16) error {
 	return s.guard.CheckExpiry(s.who)
 }
 
-// LoggedOut says whether a caller, which may be nil, has authenticated as a user that was deleted
-// since.
-func (g *Guard) LoggedOut(who *Caller) bool {
-	return who != nil && who.deleted(g.cfg.Image().Users)
+// Deleted says whether a caller, which may be nil, has authenticated as a user that no longer exists.
+func (g *Guard) Deleted(who *Caller) bool {
+	return who != nil && who.user != "" && !g.cfg.Image().Users.Has(who.user)
 }
 
-// CheckAccount returns an error that closes the caller's connection if the caller's user was deleted (see LoggedOut),
-// or if its token has ended.
-func (g *Guard) CheckAccount(who *Caller) error {
-	if g.LoggedOut(who) {
+// CheckRevoked returns an error if an administrator has disconnected a caller, deleted its user, or ended the password that
+// it has used. who may be nil. The error matches ErrLogin.
+func (g *Guard) CheckRevoked(who *Caller) error {
+	switch {
+	case who == nil:
+		return nil
+	case who.disconnected.Load():
+		return fmt.Errorf("%w: an administrator has closed the connection", ErrLogin)
+	case who.user == "":
+		return nil
+	}
+
+	switch present := g.cfg.Image().Users.Account(who.user); {
+	case present == nil:
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, who.user)
+	case who.account == nil, who.account == present, who.account == g.Users().OldAccount(who.user):
+		return nil
+	}
+	return fmt.Errorf("%w: the password of the user %q was replaced", ErrLogin, who.user)
+}
+
+// CheckAccount returns an error that closes the caller's connection if that was revoked (see CheckRevoked), or if its
+// token has ended.
+func (g *Guard) CheckAccount(who *Caller) error {
+	if err := g.CheckRevoked(who); err != nil {
+		return err
 	}
 	return g.CheckExpiry(who)
 }

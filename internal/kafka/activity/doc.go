@@ -12,5 +12,7 @@
 //
 // So a heavy client keeps its name, and an application that takes a new id for each message shows as one heavy row.
 //
+// The package also selects connections by their clients, and remembers who has used an old password (connections.go).
+//
 // A connection remembers its row, so a request normally takes only that row's lock. Ledger.mu is taken before row.mu.
 package activity

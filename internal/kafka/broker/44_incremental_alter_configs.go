@@ -17,8 +17,8 @@ import (
 //
 // Either all changes to a resource are made or none. SET with a null value is rejected with INVALID_REQUEST. APPEND and
 // SUBTRACT are rejected with INVALID_CONFIG for a config that is not a list. The answer comes when every live node
-// knows the change, or after configsVisible. Chronik's own tools also send backup, link and policy commands in this
-// request (adminapi.BucketTag, adminapi.LinksTag, adminapi.PoliciesTag).
+// knows the change, or after configsVisible. Chronik's own tools also send their commands about backups, links,
+// policies, passwords and connections in this request (package adminapi).
 
 func init() {
 	serve(api{
@@ -38,6 +38,10 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *request.C
 		b.executeLinkCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}
 	b.executePolicyCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly)
+	b.executePasswordCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly)
+	if err := b.serveConnections(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly); err != nil {
+		return nil, err
+	}
 	changes := make([]alteration, len(req.Resources))
 	for i := range req.Resources {
 		in := &req.Resources[i]

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/subtle"
 	"maps"
 	"slices"
 
@@ -32,12 +31,14 @@ func init() {
 func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
-	if err := b.authorizer.mayCluster(rc, auth.Describe); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
-		return resp, nil
+	if !asksAboutItself(rc, req) {
+		if err := b.authorizer.mayCluster(rc, auth.Describe); err != nil {
+			resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
+			return resp, nil
+		}
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
-	users, times := b.env.Cluster.Image().Users, map[string]int{}
+	users, times := b.guard.Users(), map[string]int{}
 	for i := range req.Users {
 		times[req.Users[i].Name]++
 	}
@@ -67,11 +68,21 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 					Mechanism: int8(m), Iterations: int32(users.Credential(name, m).Iterations),
 				})
 			}
+			if until, running := users.Rotation(name); running && adminapi.Has(&req.UnknownTags, adminapi.PasswordChangeTag) {
+				adminapi.Put(&out.UnknownTags, adminapi.PasswordChangeTag, adminapi.Rotation{Until: until})
+			}
 		}
 		resp.Results = append(resp.Results, out)
 	}
 	b.comparePassword(ctx, rc, req, &resp.UnknownTags)
 	return resp, nil
+}
+
+// asksAboutItself reports whether one of Chronik's tools asks only about the user whose password it has used. That needs no
+// permission.
+func asksAboutItself(rc *request.Context, req *kmsg.DescribeUserSCRAMCredentialsRequest) bool {
+	tagged := adminapi.Has(&req.UnknownTags, adminapi.PasswordTag) || adminapi.Has(&req.UnknownTags, adminapi.PasswordChangeTag)
+	return tagged && len(req.Users) == 1 && isOwnUser(rc, req.Users[0].Name)
 }
 
 // comparePassword answers a PasswordQuery. Such queries could serve to guess a password, so they are answered only for
@@ -82,14 +93,15 @@ func (b *Broker) comparePassword(ctx context.Context, rc *request.Context, req *
 		return
 	}
 	name := req.Users[0].Name
-	if b.authorizer.mayChangeUsers(ctx, rc)(name) != nil {
+	ownSalts := len(query.StoredKeys) == 0 && isOwnUser(rc, name)
+	if !ownSalts && b.authorizer.mayChangeUsers(ctx, rc)(name) != nil {
 		return
 	}
-	users := b.env.Cluster.Image().Users
+	users := b.guard.Users()
 	var all []adminapi.PasswordStatus
 	for _, m := range users.Mechanisms(name) {
 		c := users.Credential(name, m)
-		matches := subtle.ConstantTimeCompare(c.StoredKey, query.StoredKeys[int8(m)]) == 1
+		matches := users.HasStoredKey(name, m, query.StoredKeys[int8(m)])
 		all = append(all, adminapi.PasswordStatus{Mechanism: int8(m), Salt: c.Salt, Iterations: c.Iterations, Matches: matches})
 	}
 	if len(query.StoredKeys) > 0 && slices.ContainsFunc(all, func(s adminapi.PasswordStatus) bool { return !s.Matches }) {

@@ -127,7 +127,7 @@ func (az *authorizer) mayChangeUsers(ctx context.Context, rc *request.Context) f
 	}
 	if !p.Granted(rc.Who.Identity, rc.Who.Host, auth.Alter, auth.Cluster, auth.ClusterName) {
 		return func(user string) error {
-			if rc.Who.HasAccount() && auth.User(user) == rc.Who.Principal {
+			if isOwnUser(rc, user) {
 				return nil
 			}
 			return az.mayAdminister(rc)

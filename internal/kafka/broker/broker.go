@@ -28,6 +28,8 @@ type Broker struct {
 	env     *request.Env
 	clients *clientAccounts
 
+	connections connections
+
 	// The engines do the work of Produce, of Fetch, and of ShareFetch and ShareAcknowledge.
 	produce *produce.Engine
 	fetches *fetch.Engine

@@ -39,6 +39,14 @@ func newClientAccounts(clk clock.Clock, queue *waits.Queue) *clientAccounts {
 	return &clientAccounts{reading: capacity.NewLimit(clk, 1).ReportTo(queue), gathering: capacity.NewLimit(clk, 2).ReportTo(queue)}
 }
 
+// turnFor returns the limit for a query that asks only this node, or all nodes.
+func (a *clientAccounts) turnFor(local bool) *capacity.Limit {
+	if local {
+		return a.reading
+	}
+	return a.gathering
+}
+
 // describeClients answers the adminapi.ClientQuery in the tags of a request, if there is one.
 func (b *Broker) describeClients(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) error {
 	q, err := adminapi.Get[adminapi.ClientQuery](from, adminapi.ClientsTag)
@@ -46,10 +54,7 @@ func (b *Broker) describeClients(ctx context.Context, rc *request.Context, from,
 		return nil
 	}
 
-	turn := b.clients.gathering
-	if q.Local {
-		turn = b.clients.reading
-	}
+	turn := b.clients.turnFor(q.Local)
 	if !turn.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {
 		return request.ErrBusy
 	}
@@ -80,45 +85,58 @@ func (b *Broker) gatherClients(ctx context.Context, rc *request.Context, q admin
 	q.Limit = max(q.Rows(), leastClientsOfNode)
 
 	var mu sync.Mutex // guards list
+	list.SilentNodes = b.askEachNode(func(node int32) error {
+		req := kmsg.NewPtrDescribeClusterRequest()
+		adminapi.Put(&req.UnknownTags, adminapi.ClientsTag, q)
+
+		resp := kmsg.NewPtrDescribeClusterResponse()
+		if err := b.askAsClient(ctx, rc, node, req, resp); err != nil {
+			return err
+		}
+		part, err := adminapi.Get[adminapi.ClientList](&resp.UnknownTags, adminapi.ClientsTag)
+		if err != nil {
+			return err
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		activity.Merge(list, &part, q)
+		return nil
+	})
+}
+
+// askEachNode calls ask for all nodes, several at a time, and returns those for which it has failed, in order.
+func (b *Broker) askEachNode(ask func(node int32) error) (silent []int32) {
+	var mu sync.Mutex // guards silent
 	var work []func()
 	for _, node := range sortedNodes(b.image()) {
 		work = append(work, func() {
-			part, err := b.clientsOfNode(ctx, rc, node.ID, q)
-
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				list.SilentNodes = append(list.SilentNodes, node.ID)
-			} else {
-				activity.Merge(list, &part, q)
+			if ask(node.ID) != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				silent = append(silent, node.ID)
 			}
 		})
 	}
 	request.InParallel(b.env.Clock, work, parallelClientQueries)
 
-	slices.Sort(list.SilentNodes)
+	slices.Sort(silent)
+	return silent
 }
 
-// clientsOfNode asks a node in the name of the request's user, whose permissions that node checks.
-func (b *Broker) clientsOfNode(ctx context.Context, rc *request.Context, node int32, q adminapi.ClientQuery) (adminapi.ClientList, error) {
+// askAsClient asks a node in the name of the request's user, whose permissions that node checks.
+func (b *Broker) askAsClient(ctx context.Context, rc *request.Context, node int32, req kmsg.Request, resp kmsg.Response) error {
 	isPeer := node != b.env.Cluster.NodeID()
 	if isPeer && (b.env.Forwarder.PeerVersion(node) == 0 || !b.env.Cluster.Live(node)) {
-		return adminapi.ClientList{}, errUnreached
+		return errUnreached
 	}
 
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, clientQueryTimeout)
 	defer cancel()
 
-	req := kmsg.NewPtrDescribeClusterRequest()
-	adminapi.Put(&req.UnknownTags, adminapi.ClientsTag, q)
 	body, err := b.relayRequest(ctx, node, identityOf(rc), adminapi.CommandLineClient, req)
 	if err != nil {
-		return adminapi.ClientList{}, err
+		return err
 	}
-
-	resp := kmsg.NewPtrDescribeClusterResponse()
-	if err := resp.ReadFrom(body); err != nil {
-		return adminapi.ClientList{}, err
-	}
-	return adminapi.Get[adminapi.ClientList](&resp.UnknownTags, adminapi.ClientsTag)
+	return resp.ReadFrom(body)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -28,6 +29,7 @@ type conn struct {
 	session *access.Session
 	produce *produce.Conn
 
+	clientID atomic.Pointer[string] // of the last request; nil before the first
 	eviction evictionState
 	relay    relayTarget     // Only the first stage uses it.
 	reader   capacity.Reader // Only the second stage uses it.
@@ -70,6 +72,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	c.eviction.opened = b.env.Clock.Now()
 	c.session = b.guard.Connect(client)
 	c.openAccount(client)
+	c.register()
 
 	// The HTTP servers log authentications for the private listeners.
 	if client.Certificate != "" && !c.mode.Private() {
@@ -82,6 +85,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 }
 
 func (c *conn) closed() {
+	c.unregister()
 	c.broker.shares.Disconnected(c.session, c.mode)
 	c.session.Close()
 	c.activity.Close(c.broker.env.Clock.Now())
@@ -137,6 +141,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 			Memory:   int64(len(rest)) + r.decodedBytes,
 		},
 	}
+	c.noteClientID(r.clientID)
 	c.holder.Identify(call.rc.Who.Principal.Name(), call.rc.Client())
 	if err := call.begin(ctx, a, &r); err != nil {
 		c.releaseDecoded(r.req, r.decodedBytes)

@@ -98,6 +98,7 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 		return nil, false, err
 	}
 	l.clientID = r.clientID
+	l.c.noteClientID(r.clientID)
 	switch req := r.req.(type) {
 	case *kmsg.ApiVersionsRequest:
 		l.c.noteRelay(req)

@@ -48,6 +48,10 @@ func (c *adminCluster) ChangeUsers(context.Context, []auth.UserChange) []control
 	return nil
 }
 
+func (c *adminCluster) ChangePassword(context.Context, auth.PasswordChange, bool) controller.SecurityResult {
+	return controller.SecurityResult{}
+}
+
 func (c *adminCluster) CreateACLs(context.Context, []auth.ACL) []controller.SecurityResult {
 	return nil
 }

@@ -349,6 +349,9 @@ func (n *fleetNode) ChangeUsers(_ context.Context, changes []auth.UserChange) []
 	n.f.editImage(func(img *metadata.Image) { img.Users = img.Users.With([]byte("secret"), changes...) })
 	return make([]controller.SecurityResult, len(changes))
 }
+func (n *fleetNode) ChangePassword(context.Context, auth.PasswordChange, bool) controller.SecurityResult {
+	return controller.SecurityResult{}
+}
 func (n *fleetNode) CreateACLs(_ context.Context, acls []auth.ACL) []controller.SecurityResult {
 	n.f.editImage(func(img *metadata.Image) { img.ACLs = img.ACLs.With(acls, nil) })
 	return make([]controller.SecurityResult, len(acls))

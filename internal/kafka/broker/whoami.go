@@ -45,23 +45,32 @@ func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
 	default:
 		caller.Method = "none"
 	}
-	caller.Allowed = b.checkNeeds(rc, from)
+
+	query := callerQuery(from)
+	caller.Allowed = b.checkNeeds(rc, query)
+	if query.Rules {
+		caller.Rules = b.rulesOf(rc)
+	}
 	adminapi.Put(to, adminapi.CallerTag, caller)
 }
 
 // maxCallerQuery bounds the bytes of an adminapi.CallerQuery that are decoded.
 const maxCallerQuery = adminapi.MaxNeeds * 512
 
-// checkNeeds answers an adminapi.CallerQuery, if the tags have a valid one. The client could learn the same by trying.
-func (b *Broker) checkNeeds(rc *request.Context, tags *kmsg.Tags) (allowed []bool) {
+// callerQuery returns the query in the tags of a request, or an empty one if they have no valid one.
+func callerQuery(tags *kmsg.Tags) adminapi.CallerQuery {
 	if text, _ := adminapi.Bytes(tags, adminapi.CallerTag); len(text) > maxCallerQuery {
-		return nil
+		return adminapi.CallerQuery{}
 	}
 	query, err := adminapi.Get[adminapi.CallerQuery](tags, adminapi.CallerTag)
 	if err != nil || len(query.Needs) > adminapi.MaxNeeds {
-		return nil
+		return adminapi.CallerQuery{}
 	}
+	return query
+}
 
+// checkNeeds says which needs of a query the client has. The client could learn the same by trying.
+func (b *Broker) checkNeeds(rc *request.Context, query adminapi.CallerQuery) (allowed []bool) {
 	allows := b.guard.Sees
 	if query.Attempt {
 		allows = b.guard.May

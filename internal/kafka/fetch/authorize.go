@@ -72,10 +72,10 @@ func (op *fetchOp) checkClient(ctx context.Context) *kerr.Error {
 	}
 
 	switch {
-	case op.env.Guard.LoggedOut(op.rc.Who):
+	case op.env.Guard.Deleted(op.rc.Who):
 		return kerr.TopicAuthorizationFailed // The next request ends the connection.
-	case op.env.Guard.CheckExpiry(op.rc.Who) != nil:
-		return kerr.NotLeaderForPartition // The client retries this, with its next token.
+	case op.env.Guard.CheckAccount(op.rc.Who) != nil:
+		return kerr.NotLeaderForPartition // The client retries this, with its next token or its new password.
 	}
 	return nil
 }

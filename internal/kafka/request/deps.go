@@ -115,6 +115,7 @@ type Controller interface {
 	Reassign(ctx context.Context, all []controller.Reassignment, keepFactor bool) []controller.ReassignResult
 	RemoveNode(ctx context.Context, node int32) error
 	ChangeUsers(ctx context.Context, changes []auth.UserChange) []controller.SecurityResult
+	ChangePassword(ctx context.Context, change auth.PasswordChange, validateOnly bool) controller.SecurityResult
 	CreateACLs(ctx context.Context, acls []auth.ACL) []controller.SecurityResult
 	DeleteACLs(ctx context.Context, filters []auth.Filter) []controller.SecurityResult
 	ChangeQuotas(ctx context.Context, entities [][]quota.Change, validateOnly bool) []controller.SecurityResult

@@ -37,6 +37,7 @@ type conn struct {
 	receiving   atomic.Bool                      // a frame arrives
 	evictable   atomic.Bool                      // Server.evictThrottled may close the connection
 	certificate atomic.Pointer[x509.Certificate] // the one that the client presented, or nil
+	revoked     atomic.Pointer[func() bool]      // see CloseWhen
 	inFlight    inFlight
 
 	// Used by the reader only, except for in.reads.

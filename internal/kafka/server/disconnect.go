@@ -31,6 +31,7 @@ func (s *Server) watch() {
 			s.mu.Unlock()
 			for _, c := range conns {
 				c.watch(now)
+				c.closeIfRevoked()
 			}
 		}
 	}
@@ -41,6 +42,8 @@ type watched struct {
 	reads uint32    // the value of input.reads at the last check
 	gone  time.Time // when a check found that the client has closed the connection, zero if none has
 	held  int       // how many checks in a row found the client waiting for its quota
+
+	revoked int // how many checks found the connection revoked
 }
 
 // watch checks whether the client has closed the connection, if the socket was not read since the last check. If so,

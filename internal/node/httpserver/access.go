@@ -41,9 +41,11 @@ func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
 type Identities interface {
 	// ByCertificate returns the principal of a client certificate that the TLS handshake has verified.
 	ByCertificate(*x509.Certificate) (auth.Principal, error)
-	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does not exist or has
-	// another password, and is ErrNotReady while the users are not known.
-	ByPassword(ctx context.Context, user, password string) error
+	// ByPassword checks a user's password, and returns its account. The error matches auth.ErrCredentials if the user
+	// does not exist or has another password, and is ErrNotReady while the users are not known.
+	ByPassword(ctx context.Context, user, password string) (*auth.Account, error)
+	// NoteUse records that a client has used its password for a service that makes no Kafka requests in its name.
+	NoteUse(client auth.Connection, service string)
 	// ByToken returns the content of an identity provider's token, if it is valid.
 	ByToken(ctx context.Context, token string) (*auth.Token, error)
 	// Now returns the time against which a token's expiry is checked.
@@ -212,7 +214,9 @@ func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 		return "", errPlain
 	}
 	if user, password, ok := r.BasicAuth(); ok {
-		return auth.User(user), g.check(r.Context(), user, password)
+		account, err := g.check(r.Context(), user, password)
+		g.identities.NoteUse(auth.Connection{User: user, Account: account, Remote: remoteOf(r)}, "metrics")
+		return auth.User(user), err
 	}
 	if secure != nil {
 		if shown := secure.ConnectionState().PeerCertificates; len(shown) > 0 {
@@ -227,27 +231,27 @@ func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 }
 
 // check verifies a password. Only one check runs at a time, so it may have to wait.
-func (g *guard) check(ctx context.Context, user, password string) error {
+func (g *guard) check(ctx context.Context, user, password string) (*auth.Account, error) {
 	wait, cancel := context.WithTimeout(ctx, passwordWait)
 	defer cancel()
 	select {
 	case g.checking <- struct{}{}:
 	case <-wait.Done():
-		return errBusy
+		return nil, errBusy
 	}
 	// A refused client is answered a fixed time after the check began, because the time that the
 	// check takes depends on the user.
 	delay, stop := context.WithTimeout(ctx, refusalDelay)
 	defer stop()
-	err := g.identities.ByPassword(wait, user, password)
+	account, err := g.identities.ByPassword(wait, user, password)
 	<-g.checking
 	if wait.Err() != nil {
-		return errBusy
+		return nil, errBusy
 	}
 	if err != nil {
 		<-delay.Done()
 	}
-	return err
+	return account, err
 }
 
 func remoteOf(r *http.Request) net.Addr {

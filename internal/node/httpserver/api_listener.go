@@ -113,7 +113,7 @@ func (d *apiListener) identify(v *Visitor, r *http.Request) error {
 		if refuses.Passwords {
 			return d.methodRejected()
 		}
-		return d.checkPassword(r, user, password)
+		return d.checkPassword(v, r, password)
 	}
 	switch err := d.guard.authenticate(v, r, refuses); {
 	case errors.Is(err, errNoTokens):
@@ -141,16 +141,19 @@ func (d *apiListener) methodRejected() error {
 		"alone, so " + d.title + " accepts it only with --" + d.port + "-access users"}
 }
 
-// checkPassword verifies a password, which takes milliseconds. It caches a success for as long as the user
-// keeps that password.
-func (d *apiListener) checkPassword(r *http.Request, user, password string) error {
-	if d.passwords.Knows(user, password, d.Users()) {
+// checkPassword verifies the password of v.User, which takes milliseconds, and sets v.Account. It caches a success for as
+// long as the user keeps that password.
+func (d *apiListener) checkPassword(v *Visitor, r *http.Request, password string) (err error) {
+	v.Account = d.passwords.Known(v.User, password, d.Users())
+	if v.Account != nil {
 		return nil
 	}
-	if err := d.guard.check(r.Context(), user, password); err != nil {
+
+	v.Account, err = d.guard.check(r.Context(), v.User, password)
+	if err != nil {
 		return err
 	}
-	d.Audit.LoggedIn(d.guard.attempt(auth.User(user), r), "a password for "+d.title)
-	d.passwords.Add(user, password, d.Users())
+	d.Audit.LoggedIn(d.guard.attempt(auth.User(v.User), r), "a password for "+d.title)
+	d.passwords.Add(v.User, password, d.Users())
 	return nil
 }

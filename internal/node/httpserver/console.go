@@ -77,7 +77,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		}
 		v.Open = access == Everyone || access == AdminsOrLocal && direct
 		v.CheckPassword = func(ctx context.Context, user, password string) error {
-			err := g.check(ctx, user, password)
+			_, err := g.check(ctx, user, password)
 			if err != nil {
 				g.audit.LoginRefused(g.attempt(auth.User(user), r), err.Error())
 			} else {

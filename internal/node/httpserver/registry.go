@@ -68,6 +68,7 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuseRequest(w, refusalOf(err))
 		return
 	}
+	h.Identities.NoteUse(v.Connection, "schema-registry")
 	may := registry.Permissions{Identity: v.Identity(), Host: auth.HostOf(v.Remote), Policy: policy, Audit: h.Audit}
 	own := &reservation{budget: &h.budget, w: w, r: r, user: may.User()}
 	defer own.release()

@@ -38,15 +38,17 @@ func (people) ByCertificate(c *x509.Certificate) (auth.Principal, error) {
 	return auth.User(c.Subject.CommonName), nil
 }
 
-func (people) ByPassword(_ context.Context, user, password string) error {
+func (people) ByPassword(_ context.Context, user, password string) (*auth.Account, error) {
 	switch {
 	case user == "early":
-		return ErrNotReady
+		return nil, ErrNotReady
 	case user != password || user != "alice" && user != "root":
-		return auth.ErrCredentials
+		return nil, auth.ErrCredentials
 	}
-	return nil
+	return nil, nil
 }
+
+func (people) NoteUse(auth.Connection, string) {}
 
 func (people) Now() time.Time { return time.Now() }
 
@@ -234,7 +236,7 @@ type slow struct {
 	now, most atomic.Int32
 }
 
-func (s *slow) ByPassword(ctx context.Context, user, password string) error {
+func (s *slow) ByPassword(ctx context.Context, user, password string) (*auth.Account, error) {
 	if n := s.now.Add(1); n > s.most.Load() {
 		s.most.Store(n)
 	}
@@ -270,7 +272,7 @@ type checkingFor struct {
 	user time.Duration
 }
 
-func (c checkingFor) ByPassword(ctx context.Context, user, password string) error {
+func (c checkingFor) ByPassword(ctx context.Context, user, password string) (*auth.Account, error) {
 	if user == "root" {
 		took, cancel := context.WithTimeout(ctx, c.user)
 		defer cancel()
@@ -285,7 +287,7 @@ func TestWrongPasswordsAreRefusedAfterTheSameTime(t *testing.T) {
 		g := newGuard(&Config{Identities: checkingFor{user: 7 * time.Millisecond}})
 		for _, user := range []string{"root", "stranger"} {
 			began := time.Now()
-			if err := g.check(t.Context(), user, "wrong"); !errors.Is(err, auth.ErrCredentials) || time.Since(began) != refusalDelay {
+			if _, err := g.check(t.Context(), user, "wrong"); !errors.Is(err, auth.ErrCredentials) || time.Since(began) != refusalDelay {
 				t.Errorf("%s is refused after %s: %v", user, time.Since(began), err)
 			}
 		}

@@ -19,6 +19,9 @@ const (
 	// oldest, which is that of release 0.8.0. Two nodes can talk to each other if their ranges overlap.
 	ProtocolVersion    = 9
 	MinProtocolVersion = 8
+	// CredentialsVersion is the first version whose nodes can end the connections of a replaced password, and store a
+	// password rotation.
+	CredentialsVersion = 9
 
 	// LeastCalls is how many concurrent calls and streams every node accepts on one connection.
 	LeastCalls = 8192

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/admin/change"
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -63,17 +64,20 @@ func aclList(o *session.Options) *cobra.Command {
 		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.ACLs(ctx, of)
 			if err != nil {
-				return err
+				return withOwnRulesHint(err)
 			}
-
-			var lines [][]string
-			for _, r := range rows {
-				lines = append(lines, r.Cells())
-			}
-			return s.Print(rows, func() { s.Table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
+			return s.Print(rows, func() { printACLs(s, rows) })
 		})}
 	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs of this principal")
 	return cmd
+}
+
+func printACLs(s *session.Session, rows []client.ACL) {
+	var lines [][]string
+	for _, r := range rows {
+		lines = append(lines, r.Cells())
+	}
+	s.Table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines)
 }
 
 func aclChange(o *session.Options, permission auth.Permission) *cobra.Command {

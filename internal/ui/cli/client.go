@@ -16,8 +16,8 @@ import (
 
 func clientCommand() *cobra.Command {
 	o := &session.Options{}
-	cmd := session.AddFlags(&cobra.Command{Use: "client", Short: "Find the clients behind a load"}, o)
-	cmd.AddCommand(clientList(o))
+	cmd := session.AddFlags(&cobra.Command{Use: "client", Short: "Find the clients behind a load, and disconnect clients"}, o)
+	cmd.AddCommand(clientList(o), clientDisconnect(o))
 	return cmd
 }
 

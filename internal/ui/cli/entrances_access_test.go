@@ -110,6 +110,40 @@ func TestAllEntrancesChangeQuotasAndUsersAlike(t *testing.T) {
 			file:    "users: [{name: {n}, password: {file: " + savedSecret(t, "long-enough") + "}}]",
 			check:   "user delete {n}", want: "{n} SCRAM-SHA-256,SCRAM-SHA-512",
 		}, {
+			name:    "a rotation",
+			setup:   []string{"user create {n}"},
+			command: "user rotate {n} --until 2999-01-01T00:00Z --from - <<< long-enough",
+			form:    "POST /user/rotate?user={n}&password=long-enough&until=2999-01-01T00:00Z",
+			check:   "user rotations {n} -o json", want: `"until": "2999-01-01T00:00:00Z"`,
+		}, {
+			name:    "a rotation that ends in the past",
+			setup:   []string{"user create {n}"},
+			command: "user rotate {n} --until 2001-01-01", form: "POST /user/rotate?user={n}&password=long-enough&until=2001-01-01",
+			refusal: "not in the future", check: "user rotations {n}",
+		}, {
+			name:    "a rotation of nobody",
+			command: "user rotate {n}", form: "POST /user/rotate?user={n}&password=long-enough",
+			refusal: "does not exist", check: "user list",
+		}, {
+			name:    "a second rotation",
+			setup:   []string{"user create {n}", "user rotate {n}"},
+			command: "user rotate {n}", form: "POST /user/rotate?user={n}&password=long-enough",
+			refusal: "two passwords already", check: "user rotations {n}",
+		}, {
+			name:    "the end of a rotation",
+			setup:   []string{"user create {n}", "user rotate {n}"},
+			command: "user end-rotation {n} --execute", form: "/user/end-rotation?user={n}",
+			check: "user rotations {n} -o json", want: "[]",
+		}, {
+			name:    "a later end",
+			setup:   []string{"user create {n}", "user rotate {n}"},
+			command: "user end-rotation {n} --at 2999-01-01T00:00Z", form: "/user/end-rotation?user={n}&at=2999-01-01T00:00Z",
+			check: "user rotations {n} -o json", want: `"until": "2999-01-01T00:00:00Z"`,
+		}, {
+			name:    "a disconnect of everybody",
+			command: "client disconnect --execute", form: "/clients/disconnect",
+			refusal: "name the clients", check: "user list",
+		}, {
 			name:    "a deletion",
 			setup:   []string{"user create {n}"},
 			command: "user delete {n} --execute", form: "/user/delete?user={n}",

@@ -117,6 +117,9 @@ var commandNeeds = map[string][]need{
 	"export":               {onCluster(auth.Describe), onCluster(auth.DescribeConfigs)},
 	"user":                 {onCluster(auth.Alter)},
 	"user list":            {onCluster(auth.Describe)},
+	"user passwd":          {},
+	"user rotations":       {onCluster(auth.Describe)},
+	"client disconnect":    {onCluster(auth.Alter)},
 	"acl":                  {onCluster(auth.Alter)},
 	"acl list":             {onCluster(auth.Describe)},
 	"acl mode":             {}, // Only super users may change it.

@@ -32,18 +32,21 @@ func policyList(o *session.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-
-			var lines [][]string
-			for _, r := range reports {
-				lines = append(lines, []string{
-					r.Prefix, client.OrDash(r.Owner), fmt.Sprint(r.Usage.Topics), client.PartitionBudget(r),
-					client.OrDash(client.ByteBudget(r)), fmt.Sprint(len(r.Violations)),
-				})
-			}
-			return s.Print(reports, func() { s.Table("PREFIX OWNER TOPICS PARTITIONS BYTES VIOLATIONS", lines) })
+			return s.Print(reports, func() { printPolicies(s, reports) })
 		})}
 	cmd.Flags().StringVar(&q.Topic, "topic", "", "only the policies that apply to a topic of this name")
 	return cmd
+}
+
+func printPolicies(s *session.Session, reports []policy.Report) {
+	var lines [][]string
+	for _, r := range reports {
+		lines = append(lines, []string{
+			r.Prefix, client.OrDash(r.Owner), fmt.Sprint(r.Usage.Topics), client.PartitionBudget(r),
+			client.OrDash(client.ByteBudget(r)), fmt.Sprint(len(r.Violations)),
+		})
+	}
+	s.Table("PREFIX OWNER TOPICS PARTITIONS BYTES VIOLATIONS", lines)
 }
 
 func policyDescribe(o *session.Options) *cobra.Command {

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,20 +26,18 @@ func quotaList(o *session.Options) *cobra.Command {
 		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.Quotas(ctx, nil)
 			if err != nil {
-				return err
+				return withOwnRulesHint(err)
 			}
-			var lines [][]string
-			for _, q := range rows {
-				var what []string
-				for _, k := range client.QuotaKinds {
-					if v, ok := q.Limits[k.Key]; ok {
-						what = append(what, k.Name+"="+k.Format(v))
-					}
-				}
-				lines = append(lines, []string{q.Who.String(), strings.Join(what, " ")})
-			}
-			return s.Print(rows, func() { s.Table("WHO QUOTAS", lines) })
+			return s.Print(rows, func() { printQuotas(s, rows) })
 		})}
+}
+
+func printQuotas(s *session.Session, rows []client.Quota) {
+	var lines [][]string
+	for _, q := range rows {
+		lines = append(lines, []string{q.Who.String(), q.Settings()})
+	}
+	s.Table("WHO QUOTAS", lines)
 }
 
 func quotaSet(o *session.Options) *cobra.Command {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -15,8 +16,13 @@ import (
 
 func whoamiCommand() *cobra.Command {
 	o := &session.Options{}
-	return session.AddFlags(&cobra.Command{Use: "whoami", Short: "Show your principal, groups and token expiry, as the cluster sees them", Args: cobra.NoArgs,
+	var permissions bool
+	cmd := &cobra.Command{Use: "whoami", Short: "Show your principal and groups, or your ACLs, quotas and policies", Args: cobra.NoArgs,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
+			if permissions {
+				return showOwnRules(ctx, s)
+			}
+
 			caller, err := s.WhoAmI(ctx)
 			if err != nil {
 				return err
@@ -26,7 +32,32 @@ func whoamiCommand() *cobra.Command {
 			}
 			s.Note(groupsNote(caller))
 			return s.Print(caller, func() { printCaller(s, caller) })
-		})}, o)
+		})}
+	cmd.Flags().BoolVar(&permissions, "permissions", false, "show the ACLs, quotas and topic policies that apply to you")
+	return session.AddFlags(cmd, o)
+}
+
+func showOwnRules(ctx context.Context, s *session.Session) error {
+	rules, err := s.OwnRules(ctx)
+	if err != nil {
+		return err
+	}
+
+	return s.Print(rules, func() {
+		printACLs(s, rules.ACLs)
+		fmt.Fprintln(s.Out)
+		printQuotas(s, rules.Quotas)
+		fmt.Fprintln(s.Out)
+		printPolicies(s, rules.Policies)
+	})
+}
+
+// withOwnRulesHint tells a user who may not list all ACLs or quotas how to see its own.
+func withOwnRulesHint(err error) error {
+	if !client.Denied(err) {
+		return err
+	}
+	return fmt.Errorf("%w\nTo see only your own, run: chronik whoami --permissions", err)
 }
 
 func printCaller(s *session.Session, c *adminapi.Caller) {

@@ -2,10 +2,8 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"html/template"
-	"net/http"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/admin/change"
@@ -76,35 +74,6 @@ var grantForm = form[change.AddACLs]{
 			r.trimmed("transactional-id"))
 	},
 	back: toAccess[change.AddACLs],
-}
-
-// minPassword is the length that the form for a new user asks for.
-const minPassword = 8
-
-// userForm has no confirmation page, which would have to keep the password.
-var userForm = form[change.SetPassword]{
-	parse: func(r *request) (change.SetPassword, error) {
-		password := r.PostFormValue("password")
-		s, err := change.ParseSetPassword(r.trimmed("user"), password)
-		s.OnlyNew = r.PostFormValue("replace") == ""
-
-		switch {
-		case !r.visitor.Secure:
-			err = errors.New("this page is not encrypted, so it does not accept passwords: use chronik user create")
-		case len(password) < minPassword:
-			err = fmt.Errorf("a password needs at least %d characters here", minPassword)
-		}
-		return s, err
-	},
-	back: toAccess[change.SetPassword],
-}
-
-func createUser(r *request) (string, error) {
-	next, err := userForm.submit(r)
-	if errors.Is(err, change.ErrUserExists) {
-		err = failure{http.StatusConflict, fmt.Errorf("%w: tick the box to replace its password", err)}
-	}
-	return next, err
 }
 
 var deleteUserForm = form[change.DeleteUsers]{

@@ -1,6 +1,16 @@
 package console
 
-// account shows the visitor's principal and groups as the cluster sees them, like chronik whoami.
+import (
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+)
+
+type accountPage struct {
+	*adminapi.Caller
+	Own *client.OwnRules `json:"permissions,omitempty"`
+}
+
+// account shows the visitor's principal, groups, ACLs, quotas and policies as the cluster sees them, like chronik whoami.
 func account(r *request) (view, error) {
 	caller, err := r.WhoAmI(r.ctx)
 	if err != nil {
@@ -17,5 +27,10 @@ func account(r *request) (view, error) {
 	if r.sso != nil && r.sso.Tokens.Missed != nil {
 		r.notes = append(r.notes, sentence(r.sso.Tokens.Missed))
 	}
-	return view{Title: "Your account", Data: caller}, nil
+
+	own, err := r.OwnRules(r.ctx)
+	if err != nil { // A node of an older release may have responded.
+		r.Note(sentence(err))
+	}
+	return view{Title: "Your account", Data: accountPage{caller, own}}, nil
 }

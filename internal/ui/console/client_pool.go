@@ -80,7 +80,7 @@ func (p *clientPool) close() {
 // get returns a user's clients, which the caller must release with put. entered, which may be nil, is
 // called if the user has made no recent request.
 func (p *clientPool) get(as auth.Connection, entered func()) (*userClients, error) {
-	key := fmt.Sprintf("%q %q %q %s", as.User, as.Name(), as.Identity().Groups, auth.HostOf(as.Remote))
+	key := fmt.Sprintf("%q %p %q %q %s", as.User, as.Account, as.Name(), as.Identity().Groups, auth.HostOf(as.Remote))
 	if as.Token != nil {
 		// The clients also serve later tokens with the same groups. Each HTTP request has had its own token checked.
 		as.Token = &auth.Token{Identity: as.Token.Identity, NeedsACLs: as.Token.NeedsACLs}

@@ -168,8 +168,9 @@ type request struct {
 	ctx     context.Context
 	console *Console
 	visitor *httpserver.Visitor
-	user    string      // the logged-in user; empty if the connection identifies the user or no login is needed
-	sso     *ssoSession // nil unless the visitor's token comes from a single sign-on session
+	user    string        // the logged-in user; empty if the connection identifies the user or no login is needed
+	account *auth.Account // of that user's password
+	sso     *ssoSession   // nil unless the visitor's token comes from a single sign-on session
 	zone    *time.Location
 	who     *userClients // the user's pooled clients, which Cluster uses
 	*client.Cluster
@@ -288,10 +289,12 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 	if user != "" {
 		entered = nil // the form's password is logged when it is checked
 		err := c.awaitUsers(r)
-		if c.loggedIn(hr) == "" {
+		s, valid := c.session(hr)
+		if !valid {
 			c.askLogin(w, hr, v)
 			return
 		}
+		r.account = s.account
 		if err != nil {
 			c.failForm(w, r, failure{http.StatusServiceUnavailable, err})
 			return

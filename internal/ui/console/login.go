@@ -37,6 +37,8 @@ const loginTime = 12 * time.Hour
 type session struct {
 	user string
 	key  []byte // see auth.Users.ClientKey
+	// account stands for the password that has this key. It is not in the cookie.
+	account *auth.Account
 	// number is random, so that no two logins are the same.
 	number, ends uint64 // ends is in seconds since 1970
 }
@@ -89,7 +91,8 @@ func (c *Console) session(r *http.Request) (s session, ok bool) {
 	}
 	userAt := keyAt + int(b[keyAt-1])
 	s = session{ends: binary.BigEndian.Uint64(b), number: binary.BigEndian.Uint64(b[8:]), key: b[keyAt:userAt], user: string(b[userAt:])}
-	if !users.Proves(s.user, s.key) {
+	s.account = users.ProvenBy(s.user, s.key)
+	if s.account == nil {
 		return s, false
 	}
 	return s, uint64(clock.Likely(c.node.Clock()).Unix()) < s.ends && !users.LoginEnded(s.ended())

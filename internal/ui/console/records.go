@@ -464,6 +464,7 @@ func (r *request) as() auth.Connection {
 	as := r.visitor.Connection
 	if r.user != "" {
 		as.User, as.Certificate = r.user, ""
+		as.Account = r.account
 		as.Token = nil
 	}
 	return as

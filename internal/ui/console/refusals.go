@@ -42,6 +42,7 @@ var (
 		"/access/remove": {cluster: "alter"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
 		"/transaction/abort": {transaction: "write"}, "/topic/replicas": {cluster: "alter"},
 		"/record/produce": {topic: "read"}, "/group/delete-offsets": {topic: "read", group: "delete"}, "/access/grant": {cluster: "alter"},
+		"/user/rotate": {cluster: "alter"}, "/user/end-rotation": {cluster: "alter"}, "/clients/disconnect": {cluster: "alter"},
 	}
 )
 
@@ -94,10 +95,15 @@ func (r *request) refusal(err error) problem {
 		return problem{Error: sentence(err)}
 	}
 	operations = cmp.Or(operations, "describe")
+	help := "An administrator can grant it, unless an ACL denies it:"
+	if operations == "alter" && flag == "--cluster" {
+		help = client.AlterWarning + " " + help
+	}
+
 	as := r.as()
 	return problem{
 		Error:   "This needs the permission " + strings.ReplaceAll(operations, ",", " and ") + " on " + what + ".",
-		Help:    "An administrator can grant it, unless an ACL denies it:",
+		Help:    help,
 		Command: "chronik acl allow " + quote(as.Identity().Principal.Argument()) + " " + operations + " " + flag,
 	}
 }

@@ -68,6 +68,8 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/node/drain/cancel", audit.Logs(audit.ConfigChanged), cancelDrainForm)
 	confirmed(c, "/node/remove", audit.Logs(audit.NodeRemoved), removeNodeForm)
 	c.do("/access/user", audit.Logs(audit.CredentialChanged), createUser)
+	c.do("/user/rotate", audit.Logs(audit.CredentialChanged), rotateForm.submit)
+	c.do("/account/password", audit.Logs(audit.CredentialChanged), ownPasswordForm.submit)
 	c.do("/schema/register", audit.Logs(audit.SchemaRegistered), registerVersion)
 
 	confirmed(c, "/topic/grow", audit.Logs(audit.TopicsGrown), growForm)
@@ -82,6 +84,8 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/access/remove", audit.Logs(audit.ACLDeleted), removeACLForm)
 	confirmed(c, "/access/grant", audit.Logs(audit.ACLCreated), grantForm)
 	confirmed(c, "/user/delete", audit.Logs(audit.CredentialChanged), deleteUserForm)
+	confirmed(c, "/user/end-rotation", audit.Logs(audit.CredentialChanged), endRotationForm)
+	confirmed(c, "/clients/disconnect", audit.Logs(audit.ClientsDisconnected), disconnectForm)
 	confirmed(c, "/quota/change", audit.Logs(audit.QuotasChanged), quotaForm)
 
 	confirmed(c, "/group/offsets", audit.Logs(audit.OffsetsSet), seekForm)

@@ -1684,7 +1684,10 @@ type ChangeUsers struct {
 	// Logins to the console that were ended before their time.
 	EndedLogins []*EndedLogin `protobuf:"bytes,5,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
 	// The leader's time, in seconds since 1970: which ended logins can be forgotten.
-	Now           int64 `protobuf:"varint,6,opt,name=now,proto3" json:"now,omitempty"`
+	Now int64 `protobuf:"varint,6,opt,name=now,proto3" json:"now,omitempty"`
+	// The users that get another password, whose connections are told apart from those of the password before. This leaves
+	// no trace in an encoded image, so a node of release 0.8.0 may ignore it.
+	NewPasswords  []string `protobuf:"bytes,7,rep,name=new_passwords,json=newPasswords,proto3" json:"new_passwords,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1761,6 +1764,13 @@ func (x *ChangeUsers) GetNow() int64 {
 	return 0
 }
 
+func (x *ChangeUsers) GetNewPasswords() []string {
+	if x != nil {
+		return x.NewPasswords
+	}
+	return nil
+}
+
 type EndedLogin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1819,11 +1829,13 @@ type Credential struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// 1 SCRAM-SHA-256, 2 SCRAM-SHA-512, as in Kafka's protocol.
-	Mechanism     int32  `protobuf:"varint,2,opt,name=mechanism,proto3" json:"mechanism,omitempty"`
-	Salt          []byte `protobuf:"bytes,3,opt,name=salt,proto3" json:"salt,omitempty"`
-	StoredKey     []byte `protobuf:"bytes,4,opt,name=stored_key,json=storedKey,proto3" json:"stored_key,omitempty"`
-	ServerKey     []byte `protobuf:"bytes,5,opt,name=server_key,json=serverKey,proto3" json:"server_key,omitempty"`
-	Iterations    int32  `protobuf:"varint,6,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	Mechanism  int32  `protobuf:"varint,2,opt,name=mechanism,proto3" json:"mechanism,omitempty"`
+	Salt       []byte `protobuf:"bytes,3,opt,name=salt,proto3" json:"salt,omitempty"`
+	StoredKey  []byte `protobuf:"bytes,4,opt,name=stored_key,json=storedKey,proto3" json:"stored_key,omitempty"`
+	ServerKey  []byte `protobuf:"bytes,5,opt,name=server_key,json=serverKey,proto3" json:"server_key,omitempty"`
+	Iterations int32  `protobuf:"varint,6,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	// Set during a rotation.
+	Old           *OldPassword `protobuf:"bytes,7,opt,name=old,proto3" json:"old,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1900,6 +1912,75 @@ func (x *Credential) GetIterations() int32 {
 	return 0
 }
 
+func (x *Credential) GetOld() *OldPassword {
+	if x != nil {
+		return x.Old
+	}
+	return nil
+}
+
+// OldPassword has the keys of the password before a rotation, for the salt and the iterations of the new one.
+type OldPassword struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	StoredKey []byte                 `protobuf:"bytes,1,opt,name=stored_key,json=storedKey,proto3" json:"stored_key,omitempty"`
+	ServerKey []byte                 `protobuf:"bytes,2,opt,name=server_key,json=serverKey,proto3" json:"server_key,omitempty"`
+	// When it ends, in seconds since 1970, or 0 if only a command ends it.
+	Until         int64 `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OldPassword) Reset() {
+	*x = OldPassword{}
+	mi := &file_controller_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OldPassword) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OldPassword) ProtoMessage() {}
+
+func (x *OldPassword) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OldPassword.ProtoReflect.Descriptor instead.
+func (*OldPassword) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *OldPassword) GetStoredKey() []byte {
+	if x != nil {
+		return x.StoredKey
+	}
+	return nil
+}
+
+func (x *OldPassword) GetServerKey() []byte {
+	if x != nil {
+		return x.ServerKey
+	}
+	return nil
+}
+
+func (x *OldPassword) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 type ChangeACLs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Add           []*ACL                 `protobuf:"bytes,1,rep,name=add,proto3" json:"add,omitempty"`
@@ -1910,7 +1991,7 @@ type ChangeACLs struct {
 
 func (x *ChangeACLs) Reset() {
 	*x = ChangeACLs{}
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2003,7 @@ func (x *ChangeACLs) String() string {
 func (*ChangeACLs) ProtoMessage() {}
 
 func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2016,7 @@ func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeACLs.ProtoReflect.Descriptor instead.
 func (*ChangeACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeACLs) GetAdd() []*ACL {
@@ -1968,7 +2049,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2061,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2074,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ACL) GetResourceType() int32 {
@@ -2054,7 +2135,7 @@ type ChangeQuotas struct {
 
 func (x *ChangeQuotas) Reset() {
 	*x = ChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2147,7 @@ func (x *ChangeQuotas) String() string {
 func (*ChangeQuotas) ProtoMessage() {}
 
 func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2160,7 @@ func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQuotas.ProtoReflect.Descriptor instead.
 func (*ChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27}
+	return file_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChangeQuotas) GetQuotas() []*Quota {
@@ -2105,7 +2186,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2198,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2211,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{28}
+	return file_controller_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Quota) GetUser() string {
@@ -2208,7 +2289,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2301,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2314,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Image) GetClusterId() string {
@@ -2445,7 +2526,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2538,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2551,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Node) GetId() int32 {
@@ -2554,7 +2635,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2647,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2660,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Endpoint) GetListener() string {
@@ -2644,7 +2725,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2737,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2750,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Ask) GetId() []byte {
@@ -3050,7 +3131,7 @@ type Barrier struct {
 
 func (x *Barrier) Reset() {
 	*x = Barrier{}
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3143,7 @@ func (x *Barrier) String() string {
 func (*Barrier) ProtoMessage() {}
 
 func (x *Barrier) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3156,7 @@ func (x *Barrier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Barrier.ProtoReflect.Descriptor instead.
 func (*Barrier) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_proto_rawDescGZIP(), []int{34}
 }
 
 type AskCreateTopics struct {
@@ -3087,7 +3168,7 @@ type AskCreateTopics struct {
 
 func (x *AskCreateTopics) Reset() {
 	*x = AskCreateTopics{}
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3180,7 @@ func (x *AskCreateTopics) String() string {
 func (*AskCreateTopics) ProtoMessage() {}
 
 func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3193,7 @@ func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AskCreateTopics) GetTopics() []*AskCreateTopics_Topic {
@@ -3131,7 +3212,7 @@ type AskDeleteTopics struct {
 
 func (x *AskDeleteTopics) Reset() {
 	*x = AskDeleteTopics{}
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3224,7 @@ func (x *AskDeleteTopics) String() string {
 func (*AskDeleteTopics) ProtoMessage() {}
 
 func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3237,7 @@ func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskDeleteTopics) GetTopics() []*AskDeleteTopics_Key {
@@ -3175,7 +3256,7 @@ type AskCreatePartitions struct {
 
 func (x *AskCreatePartitions) Reset() {
 	*x = AskCreatePartitions{}
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3187,7 +3268,7 @@ func (x *AskCreatePartitions) String() string {
 func (*AskCreatePartitions) ProtoMessage() {}
 
 func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3200,7 +3281,7 @@ func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AskCreatePartitions) GetTopics() []*AskCreatePartitions_Topic {
@@ -3219,7 +3300,7 @@ type AskAlterConfigs struct {
 
 func (x *AskAlterConfigs) Reset() {
 	*x = AskAlterConfigs{}
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3312,7 @@ func (x *AskAlterConfigs) String() string {
 func (*AskAlterConfigs) ProtoMessage() {}
 
 func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3325,7 @@ func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskAlterConfigs) GetChanges() []*AskAlterConfigs_Change {
@@ -3265,7 +3346,7 @@ type AskReassign struct {
 
 func (x *AskReassign) Reset() {
 	*x = AskReassign{}
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3358,7 @@ func (x *AskReassign) String() string {
 func (*AskReassign) ProtoMessage() {}
 
 func (x *AskReassign) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3371,7 @@ func (x *AskReassign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign.ProtoReflect.Descriptor instead.
 func (*AskReassign) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskReassign) GetKeepReplicationFactor() bool {
@@ -3320,7 +3401,7 @@ type AskReplace struct {
 
 func (x *AskReplace) Reset() {
 	*x = AskReplace{}
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3332,7 +3413,7 @@ func (x *AskReplace) String() string {
 func (*AskReplace) ProtoMessage() {}
 
 func (x *AskReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3345,7 +3426,7 @@ func (x *AskReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReplace.ProtoReflect.Descriptor instead.
 func (*AskReplace) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{39}
+	return file_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskReplace) GetGroup() uint64 {
@@ -3378,7 +3459,7 @@ type AskRemoveNode struct {
 
 func (x *AskRemoveNode) Reset() {
 	*x = AskRemoveNode{}
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3390,7 +3471,7 @@ func (x *AskRemoveNode) String() string {
 func (*AskRemoveNode) ProtoMessage() {}
 
 func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3403,7 +3484,7 @@ func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRemoveNode.ProtoReflect.Descriptor instead.
 func (*AskRemoveNode) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40}
+	return file_controller_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AskRemoveNode) GetNode() int32 {
@@ -3423,7 +3504,7 @@ type AskAbandonDirectory struct {
 
 func (x *AskAbandonDirectory) Reset() {
 	*x = AskAbandonDirectory{}
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3516,7 @@ func (x *AskAbandonDirectory) String() string {
 func (*AskAbandonDirectory) ProtoMessage() {}
 
 func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3529,7 @@ func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAbandonDirectory.ProtoReflect.Descriptor instead.
 func (*AskAbandonDirectory) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{41}
+	return file_controller_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AskAbandonDirectory) GetNode() int32 {
@@ -3470,7 +3551,7 @@ type AskChangeUsers struct {
 
 func (x *AskChangeUsers) Reset() {
 	*x = AskChangeUsers{}
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3563,7 @@ func (x *AskChangeUsers) String() string {
 func (*AskChangeUsers) ProtoMessage() {}
 
 func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3576,7 @@ func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42}
+	return file_controller_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AskChangeUsers) GetChanges() []*AskChangeUsers_Change {
@@ -3521,7 +3602,7 @@ type AskCreateACLs struct {
 
 func (x *AskCreateACLs) Reset() {
 	*x = AskCreateACLs{}
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3533,7 +3614,7 @@ func (x *AskCreateACLs) String() string {
 func (*AskCreateACLs) ProtoMessage() {}
 
 func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3546,7 +3627,7 @@ func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateACLs.ProtoReflect.Descriptor instead.
 func (*AskCreateACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{43}
+	return file_controller_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AskCreateACLs) GetAcls() []*ACL {
@@ -3565,7 +3646,7 @@ type AskDeleteACLs struct {
 
 func (x *AskDeleteACLs) Reset() {
 	*x = AskDeleteACLs{}
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3658,7 @@ func (x *AskDeleteACLs) String() string {
 func (*AskDeleteACLs) ProtoMessage() {}
 
 func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3671,7 @@ func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{44}
+	return file_controller_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AskDeleteACLs) GetFilters() []*AskDeleteACLs_Filter {
@@ -3610,7 +3691,7 @@ type AskChangeQuotas struct {
 
 func (x *AskChangeQuotas) Reset() {
 	*x = AskChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3622,7 +3703,7 @@ func (x *AskChangeQuotas) String() string {
 func (*AskChangeQuotas) ProtoMessage() {}
 
 func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3635,7 +3716,7 @@ func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeQuotas.ProtoReflect.Descriptor instead.
 func (*AskChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{45}
+	return file_controller_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AskChangeQuotas) GetEntities() []*ChangeQuotas {
@@ -3654,7 +3735,7 @@ type AskProducerIDs struct {
 
 func (x *AskProducerIDs) Reset() {
 	*x = AskProducerIDs{}
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3747,7 @@ func (x *AskProducerIDs) String() string {
 func (*AskProducerIDs) ProtoMessage() {}
 
 func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3760,7 @@ func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskProducerIDs.ProtoReflect.Descriptor instead.
 func (*AskProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{46}
+	return file_controller_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AskProducerIDs) GetCount() int64 {
@@ -3714,7 +3795,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +3807,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +3820,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{47}
+	return file_controller_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Answer) GetStatus() int32 {
@@ -3822,7 +3903,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3834,7 +3915,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3847,7 +3928,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{48}
+	return file_controller_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Error) GetKind() int32 {
@@ -3879,7 +3960,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +3972,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +3985,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{49}
+	return file_controller_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Item) GetError() *Error {
@@ -3959,7 +4040,7 @@ type RequireVersion struct {
 
 func (x *RequireVersion) Reset() {
 	*x = RequireVersion{}
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4052,7 @@ func (x *RequireVersion) String() string {
 func (*RequireVersion) ProtoMessage() {}
 
 func (x *RequireVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4065,7 @@ func (x *RequireVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireVersion.ProtoReflect.Descriptor instead.
 func (*RequireVersion) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{50}
+	return file_controller_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RequireVersion) GetVersion() uint32 {
@@ -4007,7 +4088,7 @@ type ChangeReplicas_Partition struct {
 
 func (x *ChangeReplicas_Partition) Reset() {
 	*x = ChangeReplicas_Partition{}
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4100,7 @@ func (x *ChangeReplicas_Partition) String() string {
 func (*ChangeReplicas_Partition) ProtoMessage() {}
 
 func (x *ChangeReplicas_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4148,7 @@ type ChangeReplicas_Slot struct {
 
 func (x *ChangeReplicas_Slot) Reset() {
 	*x = ChangeReplicas_Slot{}
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4160,7 @@ func (x *ChangeReplicas_Slot) String() string {
 func (*ChangeReplicas_Slot) ProtoMessage() {}
 
 func (x *ChangeReplicas_Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4203,7 @@ type Recover_Step struct {
 
 func (x *Recover_Step) Reset() {
 	*x = Recover_Step{}
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4215,7 @@ func (x *Recover_Step) String() string {
 func (*Recover_Step) ProtoMessage() {}
 
 func (x *Recover_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4196,7 +4277,7 @@ type Recovery_Import struct {
 
 func (x *Recovery_Import) Reset() {
 	*x = Recovery_Import{}
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4289,7 @@ func (x *Recovery_Import) String() string {
 func (*Recovery_Import) ProtoMessage() {}
 
 func (x *Recovery_Import) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4257,7 +4338,7 @@ type Recovery_Survivor struct {
 
 func (x *Recovery_Survivor) Reset() {
 	*x = Recovery_Survivor{}
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4350,7 @@ func (x *Recovery_Survivor) String() string {
 func (*Recovery_Survivor) ProtoMessage() {}
 
 func (x *Recovery_Survivor) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4328,7 +4409,7 @@ type Image_Topic struct {
 
 func (x *Image_Topic) Reset() {
 	*x = Image_Topic{}
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4421,7 @@ func (x *Image_Topic) String() string {
 func (*Image_Topic) ProtoMessage() {}
 
 func (x *Image_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4434,7 @@ func (x *Image_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Topic.ProtoReflect.Descriptor instead.
 func (*Image_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 0}
+	return file_controller_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *Image_Topic) GetName() string {
@@ -4431,7 +4512,7 @@ type Image_Partition struct {
 
 func (x *Image_Partition) Reset() {
 	*x = Image_Partition{}
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4524,7 @@ func (x *Image_Partition) String() string {
 func (*Image_Partition) ProtoMessage() {}
 
 func (x *Image_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4537,7 @@ func (x *Image_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Partition.ProtoReflect.Descriptor instead.
 func (*Image_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 1}
+	return file_controller_proto_rawDescGZIP(), []int{30, 1}
 }
 
 func (x *Image_Partition) GetGroup() uint64 {
@@ -4560,7 +4641,7 @@ type Image_BrokerConfigs struct {
 
 func (x *Image_BrokerConfigs) Reset() {
 	*x = Image_BrokerConfigs{}
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4653,7 @@ func (x *Image_BrokerConfigs) String() string {
 func (*Image_BrokerConfigs) ProtoMessage() {}
 
 func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4666,7 @@ func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_BrokerConfigs.ProtoReflect.Descriptor instead.
 func (*Image_BrokerConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 2}
+	return file_controller_proto_rawDescGZIP(), []int{30, 2}
 }
 
 func (x *Image_BrokerConfigs) GetNode() int32 {
@@ -4612,7 +4693,7 @@ type Image_GroupConfigs struct {
 
 func (x *Image_GroupConfigs) Reset() {
 	*x = Image_GroupConfigs{}
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4624,7 +4705,7 @@ func (x *Image_GroupConfigs) String() string {
 func (*Image_GroupConfigs) ProtoMessage() {}
 
 func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4637,7 +4718,7 @@ func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_GroupConfigs.ProtoReflect.Descriptor instead.
 func (*Image_GroupConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 3}
+	return file_controller_proto_rawDescGZIP(), []int{30, 3}
 }
 
 func (x *Image_GroupConfigs) GetGroup() string {
@@ -4664,7 +4745,7 @@ type Image_Request struct {
 
 func (x *Image_Request) Reset() {
 	*x = Image_Request{}
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4757,7 @@ func (x *Image_Request) String() string {
 func (*Image_Request) ProtoMessage() {}
 
 func (x *Image_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4770,7 @@ func (x *Image_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Request.ProtoReflect.Descriptor instead.
 func (*Image_Request) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 4}
+	return file_controller_proto_rawDescGZIP(), []int{30, 4}
 }
 
 func (x *Image_Request) GetId() []byte {
@@ -4724,7 +4805,7 @@ type AskCreateTopics_Topic struct {
 
 func (x *AskCreateTopics_Topic) Reset() {
 	*x = AskCreateTopics_Topic{}
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +4817,7 @@ func (x *AskCreateTopics_Topic) String() string {
 func (*AskCreateTopics_Topic) ProtoMessage() {}
 
 func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +4830,7 @@ func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34, 0}
+	return file_controller_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *AskCreateTopics_Topic) GetName() string {
@@ -4825,7 +4906,7 @@ type AskDeleteTopics_Key struct {
 
 func (x *AskDeleteTopics_Key) Reset() {
 	*x = AskDeleteTopics_Key{}
-	mi := &file_controller_proto_msgTypes[62]
+	mi := &file_controller_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4918,7 @@ func (x *AskDeleteTopics_Key) String() string {
 func (*AskDeleteTopics_Key) ProtoMessage() {}
 
 func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[62]
+	mi := &file_controller_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4931,7 @@ func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics_Key.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics_Key) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35, 0}
+	return file_controller_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *AskDeleteTopics_Key) GetName() string {
@@ -4880,7 +4961,7 @@ type AskCreatePartitions_Topic struct {
 
 func (x *AskCreatePartitions_Topic) Reset() {
 	*x = AskCreatePartitions_Topic{}
-	mi := &file_controller_proto_msgTypes[63]
+	mi := &file_controller_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +4973,7 @@ func (x *AskCreatePartitions_Topic) String() string {
 func (*AskCreatePartitions_Topic) ProtoMessage() {}
 
 func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[63]
+	mi := &file_controller_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +4986,7 @@ func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36, 0}
+	return file_controller_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *AskCreatePartitions_Topic) GetName() string {
@@ -4960,7 +5041,7 @@ type AskAlterConfigs_Change struct {
 
 func (x *AskAlterConfigs_Change) Reset() {
 	*x = AskAlterConfigs_Change{}
-	mi := &file_controller_proto_msgTypes[64]
+	mi := &file_controller_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +5053,7 @@ func (x *AskAlterConfigs_Change) String() string {
 func (*AskAlterConfigs_Change) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[64]
+	mi := &file_controller_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5066,7 @@ func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Change.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37, 0}
+	return file_controller_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *AskAlterConfigs_Change) GetType() int32 {
@@ -5063,7 +5144,7 @@ type AskAlterConfigs_Op struct {
 
 func (x *AskAlterConfigs_Op) Reset() {
 	*x = AskAlterConfigs_Op{}
-	mi := &file_controller_proto_msgTypes[65]
+	mi := &file_controller_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5075,7 +5156,7 @@ func (x *AskAlterConfigs_Op) String() string {
 func (*AskAlterConfigs_Op) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[65]
+	mi := &file_controller_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5088,7 +5169,7 @@ func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Op.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Op) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37, 1}
+	return file_controller_proto_rawDescGZIP(), []int{38, 1}
 }
 
 func (x *AskAlterConfigs_Op) GetKind() int32 {
@@ -5126,7 +5207,7 @@ type AskReassign_Partition struct {
 
 func (x *AskReassign_Partition) Reset() {
 	*x = AskReassign_Partition{}
-	mi := &file_controller_proto_msgTypes[66]
+	mi := &file_controller_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5219,7 @@ func (x *AskReassign_Partition) String() string {
 func (*AskReassign_Partition) ProtoMessage() {}
 
 func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[66]
+	mi := &file_controller_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5151,7 +5232,7 @@ func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign_Partition.ProtoReflect.Descriptor instead.
 func (*AskReassign_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38, 0}
+	return file_controller_proto_rawDescGZIP(), []int{39, 0}
 }
 
 func (x *AskReassign_Partition) GetTopic() string {
@@ -5188,14 +5269,16 @@ type AskChangeUsers_Change struct {
 	// Removes the credential, which has a user and a mechanism only.
 	Remove bool `protobuf:"varint,2,opt,name=remove,proto3" json:"remove,omitempty"`
 	// Ends a login to the console instead.
-	EndLogin      *EndedLogin `protobuf:"bytes,3,opt,name=end_login,json=endLogin,proto3" json:"end_login,omitempty"`
+	EndLogin *EndedLogin `protobuf:"bytes,3,opt,name=end_login,json=endLogin,proto3" json:"end_login,omitempty"`
+	// Changes the whole password of a user instead.
+	Password      *AskChangeUsers_Password `protobuf:"bytes,4,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AskChangeUsers_Change) Reset() {
 	*x = AskChangeUsers_Change{}
-	mi := &file_controller_proto_msgTypes[67]
+	mi := &file_controller_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5290,7 @@ func (x *AskChangeUsers_Change) String() string {
 func (*AskChangeUsers_Change) ProtoMessage() {}
 
 func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[67]
+	mi := &file_controller_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5220,7 +5303,7 @@ func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers_Change.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42, 0}
+	return file_controller_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *AskChangeUsers_Change) GetCredential() *Credential {
@@ -5244,6 +5327,91 @@ func (x *AskChangeUsers_Change) GetEndLogin() *EndedLogin {
 	return nil
 }
 
+func (x *AskChangeUsers_Change) GetPassword() *AskChangeUsers_Password {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+// Password is an auth.PasswordChange.
+type AskChangeUsers_Password struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	User        string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Action      string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	Credentials []*Credential          `protobuf:"bytes,3,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	// In seconds since 1970, or 0.
+	Until         int64  `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`
+	ProvenKey     []byte `protobuf:"bytes,5,opt,name=proven_key,json=provenKey,proto3" json:"proven_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskChangeUsers_Password) Reset() {
+	*x = AskChangeUsers_Password{}
+	mi := &file_controller_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskChangeUsers_Password) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskChangeUsers_Password) ProtoMessage() {}
+
+func (x *AskChangeUsers_Password) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskChangeUsers_Password.ProtoReflect.Descriptor instead.
+func (*AskChangeUsers_Password) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{43, 1}
+}
+
+func (x *AskChangeUsers_Password) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AskChangeUsers_Password) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *AskChangeUsers_Password) GetCredentials() []*Credential {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
+func (x *AskChangeUsers_Password) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *AskChangeUsers_Password) GetProvenKey() []byte {
+	if x != nil {
+		return x.ProvenKey
+	}
+	return nil
+}
+
 // Filter has Kafka's numbers too. A missing field matches everything.
 type AskDeleteACLs_Filter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5260,7 +5428,7 @@ type AskDeleteACLs_Filter struct {
 
 func (x *AskDeleteACLs_Filter) Reset() {
 	*x = AskDeleteACLs_Filter{}
-	mi := &file_controller_proto_msgTypes[68]
+	mi := &file_controller_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5440,7 @@ func (x *AskDeleteACLs_Filter) String() string {
 func (*AskDeleteACLs_Filter) ProtoMessage() {}
 
 func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[68]
+	mi := &file_controller_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5453,7 @@ func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs_Filter.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs_Filter) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{44, 0}
+	return file_controller_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *AskDeleteACLs_Filter) GetResourceType() int32 {
@@ -5489,18 +5657,19 @@ const file_controller_proto_rawDesc = "" +
 	"\x03log\x18\x04 \x01(\x04R\x03log\"A\n" +
 	"\x13AllocateProducerIDs\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\x83\x02\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xa8\x02\n" +
 	"\vChangeUsers\x123\n" +
 	"\x03set\x18\x01 \x03(\v2!.chronik.controller.v1.CredentialR\x03set\x129\n" +
 	"\x06remove\x18\x02 \x03(\v2!.chronik.controller.v1.CredentialR\x06remove\x12\x16\n" +
 	"\x06secret\x18\x03 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05first\x18\x04 \x01(\bR\x05first\x12D\n" +
 	"\fended_logins\x18\x05 \x03(\v2!.chronik.controller.v1.EndedLoginR\vendedLogins\x12\x10\n" +
-	"\x03now\x18\x06 \x01(\x03R\x03now\"0\n" +
+	"\x03now\x18\x06 \x01(\x03R\x03now\x12#\n" +
+	"\rnew_passwords\x18\a \x03(\tR\fnewPasswords\"0\n" +
 	"\n" +
 	"EndedLogin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
-	"\x04ends\x18\x02 \x01(\x03R\x04ends\"\xb0\x01\n" +
+	"\x04ends\x18\x02 \x01(\x03R\x04ends\"\xe6\x01\n" +
 	"\n" +
 	"Credential\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1c\n" +
@@ -5512,7 +5681,14 @@ const file_controller_proto_rawDesc = "" +
 	"server_key\x18\x05 \x01(\fR\tserverKey\x12\x1e\n" +
 	"\n" +
 	"iterations\x18\x06 \x01(\x05R\n" +
-	"iterations\"n\n" +
+	"iterations\x124\n" +
+	"\x03old\x18\a \x01(\v2\".chronik.controller.v1.OldPasswordR\x03old\"a\n" +
+	"\vOldPassword\x12\x1d\n" +
+	"\n" +
+	"stored_key\x18\x01 \x01(\fR\tstoredKey\x12\x1d\n" +
+	"\n" +
+	"server_key\x18\x02 \x01(\fR\tserverKey\x12\x14\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\"n\n" +
 	"\n" +
 	"ChangeACLs\x12,\n" +
 	"\x03add\x18\x01 \x03(\v2\x1a.chronik.controller.v1.ACLR\x03add\x122\n" +
@@ -5720,16 +5896,24 @@ const file_controller_proto_rawDesc = "" +
 	"\rAskRemoveNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\")\n" +
 	"\x13AskAbandonDirectory\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x05R\x04node\"\x94\x02\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\"\x93\x04\n" +
 	"\x0eAskChangeUsers\x12F\n" +
 	"\achanges\x18\x01 \x03(\v2,.chronik.controller.v1.AskChangeUsers.ChangeR\achanges\x12\x14\n" +
-	"\x05first\x18\x02 \x01(\bR\x05first\x1a\xa3\x01\n" +
+	"\x05first\x18\x02 \x01(\bR\x05first\x1a\xef\x01\n" +
 	"\x06Change\x12A\n" +
 	"\n" +
 	"credential\x18\x01 \x01(\v2!.chronik.controller.v1.CredentialR\n" +
 	"credential\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\bR\x06remove\x12>\n" +
-	"\tend_login\x18\x03 \x01(\v2!.chronik.controller.v1.EndedLoginR\bendLogin\"?\n" +
+	"\tend_login\x18\x03 \x01(\v2!.chronik.controller.v1.EndedLoginR\bendLogin\x12J\n" +
+	"\bpassword\x18\x04 \x01(\v2..chronik.controller.v1.AskChangeUsers.PasswordR\bpassword\x1a\xb0\x01\n" +
+	"\bPassword\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12C\n" +
+	"\vcredentials\x18\x03 \x03(\v2!.chronik.controller.v1.CredentialR\vcredentials\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\x12\x1d\n" +
+	"\n" +
+	"proven_key\x18\x05 \x01(\fR\tprovenKey\"?\n" +
 	"\rAskCreateACLs\x12.\n" +
 	"\x04acls\x18\x01 \x03(\v2\x1a.chronik.controller.v1.ACLR\x04acls\"\xdf\x02\n" +
 	"\rAskDeleteACLs\x12E\n" +
@@ -5792,7 +5976,7 @@ func file_controller_proto_rawDescGZIP() []byte {
 	return file_controller_proto_rawDescData
 }
 
-var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_controller_proto_goTypes = []any{
 	(*Batch)(nil),                     // 0: chronik.controller.v1.Batch
 	(*Command)(nil),                   // 1: chronik.controller.v1.Command
@@ -5819,155 +6003,160 @@ var file_controller_proto_goTypes = []any{
 	(*ChangeUsers)(nil),               // 22: chronik.controller.v1.ChangeUsers
 	(*EndedLogin)(nil),                // 23: chronik.controller.v1.EndedLogin
 	(*Credential)(nil),                // 24: chronik.controller.v1.Credential
-	(*ChangeACLs)(nil),                // 25: chronik.controller.v1.ChangeACLs
-	(*ACL)(nil),                       // 26: chronik.controller.v1.ACL
-	(*ChangeQuotas)(nil),              // 27: chronik.controller.v1.ChangeQuotas
-	(*Quota)(nil),                     // 28: chronik.controller.v1.Quota
-	(*Image)(nil),                     // 29: chronik.controller.v1.Image
-	(*Node)(nil),                      // 30: chronik.controller.v1.Node
-	(*Endpoint)(nil),                  // 31: chronik.controller.v1.Endpoint
-	(*Ask)(nil),                       // 32: chronik.controller.v1.Ask
-	(*Barrier)(nil),                   // 33: chronik.controller.v1.Barrier
-	(*AskCreateTopics)(nil),           // 34: chronik.controller.v1.AskCreateTopics
-	(*AskDeleteTopics)(nil),           // 35: chronik.controller.v1.AskDeleteTopics
-	(*AskCreatePartitions)(nil),       // 36: chronik.controller.v1.AskCreatePartitions
-	(*AskAlterConfigs)(nil),           // 37: chronik.controller.v1.AskAlterConfigs
-	(*AskReassign)(nil),               // 38: chronik.controller.v1.AskReassign
-	(*AskReplace)(nil),                // 39: chronik.controller.v1.AskReplace
-	(*AskRemoveNode)(nil),             // 40: chronik.controller.v1.AskRemoveNode
-	(*AskAbandonDirectory)(nil),       // 41: chronik.controller.v1.AskAbandonDirectory
-	(*AskChangeUsers)(nil),            // 42: chronik.controller.v1.AskChangeUsers
-	(*AskCreateACLs)(nil),             // 43: chronik.controller.v1.AskCreateACLs
-	(*AskDeleteACLs)(nil),             // 44: chronik.controller.v1.AskDeleteACLs
-	(*AskChangeQuotas)(nil),           // 45: chronik.controller.v1.AskChangeQuotas
-	(*AskProducerIDs)(nil),            // 46: chronik.controller.v1.AskProducerIDs
-	(*Answer)(nil),                    // 47: chronik.controller.v1.Answer
-	(*Error)(nil),                     // 48: chronik.controller.v1.Error
-	(*Item)(nil),                      // 49: chronik.controller.v1.Item
-	(*RequireVersion)(nil),            // 50: chronik.controller.v1.RequireVersion
-	(*ChangeReplicas_Partition)(nil),  // 51: chronik.controller.v1.ChangeReplicas.Partition
-	(*ChangeReplicas_Slot)(nil),       // 52: chronik.controller.v1.ChangeReplicas.Slot
-	(*Recover_Step)(nil),              // 53: chronik.controller.v1.Recover.Step
-	(*Recovery_Import)(nil),           // 54: chronik.controller.v1.Recovery.Import
-	(*Recovery_Survivor)(nil),         // 55: chronik.controller.v1.Recovery.Survivor
-	(*Image_Topic)(nil),               // 56: chronik.controller.v1.Image.Topic
-	(*Image_Partition)(nil),           // 57: chronik.controller.v1.Image.Partition
-	(*Image_BrokerConfigs)(nil),       // 58: chronik.controller.v1.Image.BrokerConfigs
-	(*Image_GroupConfigs)(nil),        // 59: chronik.controller.v1.Image.GroupConfigs
-	(*Image_Request)(nil),             // 60: chronik.controller.v1.Image.Request
-	(*AskCreateTopics_Topic)(nil),     // 61: chronik.controller.v1.AskCreateTopics.Topic
-	(*AskDeleteTopics_Key)(nil),       // 62: chronik.controller.v1.AskDeleteTopics.Key
-	(*AskCreatePartitions_Topic)(nil), // 63: chronik.controller.v1.AskCreatePartitions.Topic
-	(*AskAlterConfigs_Change)(nil),    // 64: chronik.controller.v1.AskAlterConfigs.Change
-	(*AskAlterConfigs_Op)(nil),        // 65: chronik.controller.v1.AskAlterConfigs.Op
-	(*AskReassign_Partition)(nil),     // 66: chronik.controller.v1.AskReassign.Partition
-	(*AskChangeUsers_Change)(nil),     // 67: chronik.controller.v1.AskChangeUsers.Change
-	(*AskDeleteACLs_Filter)(nil),      // 68: chronik.controller.v1.AskDeleteACLs.Filter
+	(*OldPassword)(nil),               // 25: chronik.controller.v1.OldPassword
+	(*ChangeACLs)(nil),                // 26: chronik.controller.v1.ChangeACLs
+	(*ACL)(nil),                       // 27: chronik.controller.v1.ACL
+	(*ChangeQuotas)(nil),              // 28: chronik.controller.v1.ChangeQuotas
+	(*Quota)(nil),                     // 29: chronik.controller.v1.Quota
+	(*Image)(nil),                     // 30: chronik.controller.v1.Image
+	(*Node)(nil),                      // 31: chronik.controller.v1.Node
+	(*Endpoint)(nil),                  // 32: chronik.controller.v1.Endpoint
+	(*Ask)(nil),                       // 33: chronik.controller.v1.Ask
+	(*Barrier)(nil),                   // 34: chronik.controller.v1.Barrier
+	(*AskCreateTopics)(nil),           // 35: chronik.controller.v1.AskCreateTopics
+	(*AskDeleteTopics)(nil),           // 36: chronik.controller.v1.AskDeleteTopics
+	(*AskCreatePartitions)(nil),       // 37: chronik.controller.v1.AskCreatePartitions
+	(*AskAlterConfigs)(nil),           // 38: chronik.controller.v1.AskAlterConfigs
+	(*AskReassign)(nil),               // 39: chronik.controller.v1.AskReassign
+	(*AskReplace)(nil),                // 40: chronik.controller.v1.AskReplace
+	(*AskRemoveNode)(nil),             // 41: chronik.controller.v1.AskRemoveNode
+	(*AskAbandonDirectory)(nil),       // 42: chronik.controller.v1.AskAbandonDirectory
+	(*AskChangeUsers)(nil),            // 43: chronik.controller.v1.AskChangeUsers
+	(*AskCreateACLs)(nil),             // 44: chronik.controller.v1.AskCreateACLs
+	(*AskDeleteACLs)(nil),             // 45: chronik.controller.v1.AskDeleteACLs
+	(*AskChangeQuotas)(nil),           // 46: chronik.controller.v1.AskChangeQuotas
+	(*AskProducerIDs)(nil),            // 47: chronik.controller.v1.AskProducerIDs
+	(*Answer)(nil),                    // 48: chronik.controller.v1.Answer
+	(*Error)(nil),                     // 49: chronik.controller.v1.Error
+	(*Item)(nil),                      // 50: chronik.controller.v1.Item
+	(*RequireVersion)(nil),            // 51: chronik.controller.v1.RequireVersion
+	(*ChangeReplicas_Partition)(nil),  // 52: chronik.controller.v1.ChangeReplicas.Partition
+	(*ChangeReplicas_Slot)(nil),       // 53: chronik.controller.v1.ChangeReplicas.Slot
+	(*Recover_Step)(nil),              // 54: chronik.controller.v1.Recover.Step
+	(*Recovery_Import)(nil),           // 55: chronik.controller.v1.Recovery.Import
+	(*Recovery_Survivor)(nil),         // 56: chronik.controller.v1.Recovery.Survivor
+	(*Image_Topic)(nil),               // 57: chronik.controller.v1.Image.Topic
+	(*Image_Partition)(nil),           // 58: chronik.controller.v1.Image.Partition
+	(*Image_BrokerConfigs)(nil),       // 59: chronik.controller.v1.Image.BrokerConfigs
+	(*Image_GroupConfigs)(nil),        // 60: chronik.controller.v1.Image.GroupConfigs
+	(*Image_Request)(nil),             // 61: chronik.controller.v1.Image.Request
+	(*AskCreateTopics_Topic)(nil),     // 62: chronik.controller.v1.AskCreateTopics.Topic
+	(*AskDeleteTopics_Key)(nil),       // 63: chronik.controller.v1.AskDeleteTopics.Key
+	(*AskCreatePartitions_Topic)(nil), // 64: chronik.controller.v1.AskCreatePartitions.Topic
+	(*AskAlterConfigs_Change)(nil),    // 65: chronik.controller.v1.AskAlterConfigs.Change
+	(*AskAlterConfigs_Op)(nil),        // 66: chronik.controller.v1.AskAlterConfigs.Op
+	(*AskReassign_Partition)(nil),     // 67: chronik.controller.v1.AskReassign.Partition
+	(*AskChangeUsers_Change)(nil),     // 68: chronik.controller.v1.AskChangeUsers.Change
+	(*AskChangeUsers_Password)(nil),   // 69: chronik.controller.v1.AskChangeUsers.Password
+	(*AskDeleteACLs_Filter)(nil),      // 70: chronik.controller.v1.AskDeleteACLs.Filter
 }
 var file_controller_proto_depIdxs = []int32{
-	1,  // 0: chronik.controller.v1.Batch.commands:type_name -> chronik.controller.v1.Command
-	2,  // 1: chronik.controller.v1.Command.register_node:type_name -> chronik.controller.v1.RegisterNode
-	3,  // 2: chronik.controller.v1.Command.create_topics:type_name -> chronik.controller.v1.CreateTopics
-	8,  // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
-	9,  // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
-	11, // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
-	21, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
-	14, // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
-	15, // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
-	16, // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
-	17, // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
-	22, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
-	7,  // 12: chronik.controller.v1.Command.use_bucket:type_name -> chronik.controller.v1.UseBucket
-	25, // 13: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
-	27, // 14: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
-	18, // 15: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
-	50, // 16: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
-	19, // 17: chronik.controller.v1.Command.recover:type_name -> chronik.controller.v1.Recover
-	30, // 18: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
-	4,  // 19: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
-	5,  // 20: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
-	13, // 21: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
-	6,  // 22: chronik.controller.v1.NewTopic.origin:type_name -> chronik.controller.v1.Origin
-	10, // 23: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
-	5,  // 24: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
-	12, // 25: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
-	13, // 26: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
-	51, // 27: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
-	30, // 28: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
-	53, // 29: chronik.controller.v1.Recover.steps:type_name -> chronik.controller.v1.Recover.Step
-	54, // 30: chronik.controller.v1.Recovery.import:type_name -> chronik.controller.v1.Recovery.Import
-	24, // 31: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
-	24, // 32: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
-	23, // 33: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	26, // 34: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
-	26, // 35: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
-	28, // 36: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
-	30, // 37: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
-	56, // 38: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
-	58, // 39: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
-	60, // 40: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
-	59, // 41: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
-	24, // 42: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
-	26, // 43: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
-	28, // 44: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
-	23, // 45: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	31, // 46: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
-	34, // 47: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
-	35, // 48: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
-	36, // 49: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
-	37, // 50: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
-	46, // 51: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
-	30, // 52: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
-	33, // 53: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
-	38, // 54: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
-	39, // 55: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
-	15, // 56: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
-	40, // 57: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
-	41, // 58: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
-	42, // 59: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
-	7,  // 60: chronik.controller.v1.Ask.use_bucket:type_name -> chronik.controller.v1.UseBucket
-	43, // 61: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
-	44, // 62: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
-	45, // 63: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
-	18, // 64: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
-	50, // 65: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
-	19, // 66: chronik.controller.v1.Ask.recover:type_name -> chronik.controller.v1.Recover
-	61, // 67: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
-	62, // 68: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
-	63, // 69: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
-	64, // 70: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
-	66, // 71: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
-	67, // 72: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
-	26, // 73: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
-	68, // 74: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
-	27, // 75: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
-	48, // 76: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
-	49, // 77: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
-	30, // 78: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
-	30, // 79: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
-	48, // 80: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
-	26, // 81: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
-	52, // 82: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
-	20, // 83: chronik.controller.v1.Recover.Step.to:type_name -> chronik.controller.v1.Recovery
-	55, // 84: chronik.controller.v1.Recovery.Import.survivors:type_name -> chronik.controller.v1.Recovery.Survivor
-	57, // 85: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
-	13, // 86: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
-	6,  // 87: chronik.controller.v1.Image.Topic.origin:type_name -> chronik.controller.v1.Origin
-	20, // 88: chronik.controller.v1.Image.Partition.recovery:type_name -> chronik.controller.v1.Recovery
-	13, // 89: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
-	13, // 90: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
-	5,  // 91: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	13, // 92: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
-	6,  // 93: chronik.controller.v1.AskCreateTopics.Topic.origin:type_name -> chronik.controller.v1.Origin
-	5,  // 94: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	65, // 95: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
-	24, // 96: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
-	23, // 97: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
-	98, // [98:98] is the sub-list for method output_type
-	98, // [98:98] is the sub-list for method input_type
-	98, // [98:98] is the sub-list for extension type_name
-	98, // [98:98] is the sub-list for extension extendee
-	0,  // [0:98] is the sub-list for field type_name
+	1,   // 0: chronik.controller.v1.Batch.commands:type_name -> chronik.controller.v1.Command
+	2,   // 1: chronik.controller.v1.Command.register_node:type_name -> chronik.controller.v1.RegisterNode
+	3,   // 2: chronik.controller.v1.Command.create_topics:type_name -> chronik.controller.v1.CreateTopics
+	8,   // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
+	9,   // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
+	11,  // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
+	21,  // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
+	14,  // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
+	15,  // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
+	16,  // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
+	17,  // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
+	22,  // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
+	7,   // 12: chronik.controller.v1.Command.use_bucket:type_name -> chronik.controller.v1.UseBucket
+	26,  // 13: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
+	28,  // 14: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
+	18,  // 15: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
+	51,  // 16: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
+	19,  // 17: chronik.controller.v1.Command.recover:type_name -> chronik.controller.v1.Recover
+	31,  // 18: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
+	4,   // 19: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
+	5,   // 20: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
+	13,  // 21: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
+	6,   // 22: chronik.controller.v1.NewTopic.origin:type_name -> chronik.controller.v1.Origin
+	10,  // 23: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
+	5,   // 24: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
+	12,  // 25: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
+	13,  // 26: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
+	52,  // 27: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
+	31,  // 28: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
+	54,  // 29: chronik.controller.v1.Recover.steps:type_name -> chronik.controller.v1.Recover.Step
+	55,  // 30: chronik.controller.v1.Recovery.import:type_name -> chronik.controller.v1.Recovery.Import
+	24,  // 31: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
+	24,  // 32: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
+	23,  // 33: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	25,  // 34: chronik.controller.v1.Credential.old:type_name -> chronik.controller.v1.OldPassword
+	27,  // 35: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
+	27,  // 36: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
+	29,  // 37: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
+	31,  // 38: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
+	57,  // 39: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
+	59,  // 40: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
+	61,  // 41: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
+	60,  // 42: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
+	24,  // 43: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
+	27,  // 44: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
+	29,  // 45: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
+	23,  // 46: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	32,  // 47: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
+	35,  // 48: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
+	36,  // 49: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
+	37,  // 50: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
+	38,  // 51: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
+	47,  // 52: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
+	31,  // 53: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
+	34,  // 54: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
+	39,  // 55: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
+	40,  // 56: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
+	15,  // 57: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
+	41,  // 58: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
+	42,  // 59: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
+	43,  // 60: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
+	7,   // 61: chronik.controller.v1.Ask.use_bucket:type_name -> chronik.controller.v1.UseBucket
+	44,  // 62: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
+	45,  // 63: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
+	46,  // 64: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
+	18,  // 65: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
+	51,  // 66: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
+	19,  // 67: chronik.controller.v1.Ask.recover:type_name -> chronik.controller.v1.Recover
+	62,  // 68: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
+	63,  // 69: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
+	64,  // 70: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
+	65,  // 71: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
+	67,  // 72: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
+	68,  // 73: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
+	27,  // 74: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
+	70,  // 75: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
+	28,  // 76: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
+	49,  // 77: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
+	50,  // 78: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
+	31,  // 79: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
+	31,  // 80: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
+	49,  // 81: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
+	27,  // 82: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
+	53,  // 83: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
+	20,  // 84: chronik.controller.v1.Recover.Step.to:type_name -> chronik.controller.v1.Recovery
+	56,  // 85: chronik.controller.v1.Recovery.Import.survivors:type_name -> chronik.controller.v1.Recovery.Survivor
+	58,  // 86: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
+	13,  // 87: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
+	6,   // 88: chronik.controller.v1.Image.Topic.origin:type_name -> chronik.controller.v1.Origin
+	20,  // 89: chronik.controller.v1.Image.Partition.recovery:type_name -> chronik.controller.v1.Recovery
+	13,  // 90: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
+	13,  // 91: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
+	5,   // 92: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	13,  // 93: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
+	6,   // 94: chronik.controller.v1.AskCreateTopics.Topic.origin:type_name -> chronik.controller.v1.Origin
+	5,   // 95: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	66,  // 96: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
+	24,  // 97: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
+	23,  // 98: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
+	69,  // 99: chronik.controller.v1.AskChangeUsers.Change.password:type_name -> chronik.controller.v1.AskChangeUsers.Password
+	24,  // 100: chronik.controller.v1.AskChangeUsers.Password.credentials:type_name -> chronik.controller.v1.Credential
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_controller_proto_init() }
@@ -5996,8 +6185,8 @@ func file_controller_proto_init() {
 		(*Command_RequireVersion)(nil),
 		(*Command_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[28].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[32].OneofWrappers = []any{
+	file_controller_proto_msgTypes[29].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[33].OneofWrappers = []any{
 		(*Ask_CreateTopics)(nil),
 		(*Ask_DeleteTopics)(nil),
 		(*Ask_CreatePartitions)(nil),
@@ -6021,15 +6210,15 @@ func file_controller_proto_init() {
 		(*Ask_RequireVersion)(nil),
 		(*Ask_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[65].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[68].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[66].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_proto_rawDesc), len(file_controller_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
