@@ -136,7 +136,8 @@ var folders = []folder{
 		"group/rebalances": nil,
 		"group/share":      {"group/consumer"},
 		"group/streams":    {"group/consumer"},
-		"group":            {".", "group/consumer", "group/rebalances", "group/share", "group/streams"},
+		"group/timelag":    nil,
+		"group":            {".", "group/consumer", "group/rebalances", "group/share", "group/streams", "group/timelag"},
 		"txn":              {"."},
 	}},
 	{"schema", map[string][]string{

@@ -261,16 +261,37 @@ groups:
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikcompactionbehind
   - name: chronik-clients
     rules:
+      # Both alerts leave out abandoned groups, which have had neither subscribers nor commits in the topic for a day.
+      - alert: ChronikGroupStalled
+        expr: >-
+          max by (job, group, topic) (chronik_group_stalled_seconds) > 900
+          unless min by (job, group, topic) (chronik_group_idle_seconds) > 86400
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.group }} has stopped in a partition of {{ $labels.topic }} while records wait'
+          description: >-
+            Its consumers are down, or stuck on a record. chronik group describe shows the partition, and chronik group
+            skip the record.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupstalled
+      # A group that catches up, such as one that replays a topic, has a shrinking lag in records.
       - alert: ChronikGroupFallsBehind
-        expr: max by (job, group, topic) (chronik_group_lag_records) > 1000 and max by (job, group, topic) (delta(chronik_group_lag_records[15m])) > 0
+        expr: >-
+          max by (job, group, topic) (chronik_group_lag_seconds) > 900
+          and max by (job, group, topic) (deriv(chronik_group_lag_records[15m])) > 0
+          unless max by (job, group, topic) (chronik_group_stalled_seconds) > 900
+          unless min by (job, group, topic) (chronik_group_idle_seconds) > 86400
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: 'Consumer lag of group {{ $labels.group }} on {{ $labels.topic }} is {{ $value }} records and growing'
+          summary: 'Consumer lag of group {{ $labels.group }} on {{ $labels.topic }} is {{ $value | humanizeDuration }} and growing'
           description: >-
-            Its consumers are down, stuck or too slow. chronik group describe shows the members and the lag of each
-            partition.
+            Its consumers are too slow. chronik group describe shows the members and the lag of each partition.
             {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
             {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
             {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}

@@ -61,6 +61,43 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 17m
         exp_samples: [{labels: '{alertname="ChronikQueueStalled"}', value: 1}]
+  - name: only the groups that have stopped or are too slow raise an alert
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="poisoned", topic="t"}', values: '1x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="poisoned", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="poisoned", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="poisoned", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="crashed", topic="t"}', values: '0+5000x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="crashed", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="crashed", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="crashed", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="slow", topic="t"}', values: '0+5000x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="slow", topic="t"}', values: '0+40x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="slow", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="slow", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="busy", topic="t"}', values: '50000+100x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="busy", topic="t"}', values: '10x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="busy", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="busy", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="replaying", topic="t"}', values: '9000000-5000x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="replaying", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="replaying", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="replaying", topic="t"}', values: '0x60'}
+      - {series: 'chronik_group_lag_records{job="chronik", instance="h1", group="abandoned", topic="t"}', values: '0+5000x60'}
+      - {series: 'chronik_group_lag_seconds{job="chronik", instance="h1", group="abandoned", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_stalled_seconds{job="chronik", instance="h1", group="abandoned", topic="t"}', values: '0+60x60'}
+      - {series: 'chronik_group_idle_seconds{job="chronik", instance="h1", group="abandoned", topic="t"}', values: '90000+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="ChronikGroupStalled", group="poisoned"}', value: 1}
+          - {labels: '{alertname="ChronikGroupStalled", group="crashed"}', value: 1}
+          - {labels: '{alertname="ChronikGroupFallsBehind", group="slow"}', value: 1}
   - name: an alert names the owner of its topic, if it has one
     interval: 1m
     input_series:

@@ -198,13 +198,14 @@ type Core struct {
 	scrubber     *scrub.Scrubber
 	cleaner      *cleaner.Cleaner
 
-	calls   *rpc.Mux // answers the calls of other nodes
-	memory  longLivedMemory
-	tiers   *tiers
-	ctx     context.Context // ends when the core closes
-	cancel  context.CancelFunc
-	tasks   clock.Group
-	unwatch func() // stops watching the metadata; nil before Start
+	calls    *rpc.Mux // answers the calls of other nodes
+	memory   longLivedMemory
+	tiers    *tiers
+	lastLags cachedValue[groupLags]
+	ctx      context.Context // ends when the core closes
+	cancel   context.CancelFunc
+	tasks    clock.Group
+	unwatch  func() // stops watching the metadata; nil before Start
 }
 
 // OpenCore opens the components in dependency order. A node that joins a cluster first waits to be admitted, until

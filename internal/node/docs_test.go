@@ -30,7 +30,7 @@ var sections = map[string][]string{
 	"Transactions": {"transactions_"},
 	"Budgets":      {"budget_", "limit_"},
 	"Producers":    {"producers"},
-	"Requests":     {"broker_", "http_"},
+	"Requests":     {"broker_", "http_", "user_"},
 	"Connections":  {"server_", "peer_", "admin_", "certificate_", "oauth_"},
 	"Disk":         {"disk_", "io_", "log_"},
 	"Moves":        {"replication_throttled_"},

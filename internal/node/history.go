@@ -35,7 +35,7 @@ func RecordHistory(n *Node, at time.Time) {
 		}
 	}
 	_, s.MoreTopics = s.Traffic["(others)"] // the label that topics beyond the series limit share
-	lags, queues := c.findLags(), c.findQueues()
+	lags, queues := c.lags(0), c.findQueues()
 	s.MoreLags = lags.left > 0 || len(queues) > maxLags
 	for _, l := range lags.all {
 		s.Lags[history.Reader{Group: l.group, Topic: l.topic}] = l.sum

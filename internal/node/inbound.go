@@ -88,6 +88,7 @@ func (c *Core) registerCalls() {
 	c.calls.Handle(rpc.MethodWithout, func(ctx context.Context, _ int32, body []byte) ([]byte, error) {
 		return c.reconciler.HandleWithout(ctx, body)
 	})
+	c.nextRecordsEndpoint().Register(c.calls)
 	c.Registry.Register(c.calls)
 	c.Recovery.Register(c.calls)
 	c.Links.Register(c.calls)

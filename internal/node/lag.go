@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/timelag"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -28,6 +30,8 @@ const (
 	maxLagOffsets = 100_000
 	// maxLabel is the longest group id that is used as a metric label. Kafka allows any bytes, up to 32 KiB of them.
 	maxLabel = 255
+	// abandonedAfter is the idle time after which the shipped alerts ignore a group.
+	abandonedAfter = 24 * time.Hour
 )
 
 // groupLabel returns a group id as a label's value. An id with invisible characters is quoted. So is one that looks
@@ -39,42 +43,59 @@ func groupLabel(id string) string {
 	return id
 }
 
-// groupLag is how far a consumer group is behind the end of a topic, in offsets.
+// groupLag is how far a consumer group is behind the end of a topic.
 type groupLag struct {
 	group, topic string
-	sum, most    int64 // the total lag, and the highest lag of any partition
+	sum, most    int64 // the total lag, and the highest lag of any partition, in offsets
+	// waited and stalled are the highest timelag.Lag of any partition, and idle is the lowest group.Committed.Idle.
+	waited, stalled, idle time.Duration
 }
 
-// groupLags holds the lag of the groups that a node coordinates, largest first.
+// rank orders the lags for the limit of series. A stalled group that is in use comes first, however few records wait.
+func (l groupLag) rank() int64 {
+	if l.stalled >= time.Minute && l.idle < abandonedAfter {
+		return math.MaxInt64
+	}
+	return l.sum
+}
+
+// groupLags holds the lag of the groups that a node coordinates, by rank.
 type groupLags struct {
 	all  []groupLag
 	left int // omitted group-topic pairs, plus the groups that were not examined
 }
 
-// findLags computes the lag of the consumer groups that this node coordinates.
+// lags returns the lag of the consumer groups that this node coordinates, from a sample that is younger than age.
+func (c *Core) lags(age time.Duration) groupLags { return c.lastLags.get(c.env.Clock, age, c.findLags) }
+
+// findLags takes a sample, which reads no records. Calls must not overlap.
 func (c *Core) findLags() groupLags {
 	committed, left := c.coordinator.Committed(maxLagOffsets)
+	samples := c.sampleOffsets(committed)
+	now := c.env.Clock.Now()
+	tracker := c.coordinator.TimeLags()
+	tracker.Observe(now, samples)
+
 	var lags []groupLag
-	committed = slices.DeleteFunc(committed, func(o group.Committed) bool { return len(o.Group) > maxLabel || !utf8.ValidString(o.Group) })
-	ends := make([]broker.PartitionEnd, len(committed))
-	for i, o := range committed {
-		ends[i] = broker.PartitionEnd{Topic: o.Topic, Partition: o.Partition}
-	}
-	ctx, cancel := clock.WithTimeout(c.ctx, c.env.Clock, lagWait)
-	defer cancel()
-	c.broker.FindEnds(ctx, ends)
-	for i, o := range committed {
-		lag := record.Lag(o.Offset, ends[i].Start, ends[i].End)
-		if lag == record.UnknownLag {
+	for i, s := range samples {
+		lag := record.Lag(s.Committed, s.Start, s.End)
+		if lag == record.UnknownLag || len(s.Group) > maxLabel || !utf8.ValidString(s.Group) {
 			continue
 		}
-		if n := len(lags); n == 0 || lags[n-1].group != o.Group || lags[n-1].topic != o.Topic {
-			lags = append(lags, groupLag{group: o.Group, topic: o.Topic})
+		if n := len(lags); n == 0 || lags[n-1].group != s.Group || lags[n-1].topic != s.Topic {
+			lags = append(lags, groupLag{group: s.Group, topic: s.Topic, idle: committed[i].Idle})
 		}
+
+		inTime := tracker.Lag(now, s.Key, s.Committed)
 		of := &lags[len(lags)-1]
-		of.sum, of.most = of.sum+lag, max(of.most, lag)
+		of.sum += lag
+		of.most = max(of.most, lag)
+		of.waited = max(of.waited, inTime.Waited)
+		of.stalled = max(of.stalled, inTime.Stalled)
+		of.idle = min(of.idle, committed[i].Idle)
 	}
-	slices.SortStableFunc(lags, func(a, b groupLag) int { return cmp.Compare(b.sum, a.sum) })
+
+	slices.SortStableFunc(lags, func(a, b groupLag) int { return cmp.Compare(b.rank(), a.rank()) })
 	if len(lags) > maxLags {
 		left += len(lags) - maxLags
 		lags = lags[:maxLags]
@@ -82,23 +103,48 @@ func (c *Core) findLags() groupLags {
 	return groupLags{lags, left}
 }
 
+// sampleOffsets returns a sample for each committed offset.
+func (c *Core) sampleOffsets(committed []group.Committed) []timelag.Sample {
+	ends := make([]broker.PartitionEnd, len(committed))
+	for i, o := range committed {
+		ends[i] = broker.PartitionEnd{Topic: o.Topic, Partition: o.Partition}
+	}
+	ctx, cancel := clock.WithTimeout(c.ctx, c.env.Clock, lagWait)
+	defer cancel()
+	c.broker.FindEnds(ctx, ends)
+
+	samples := make([]timelag.Sample, len(committed))
+	for i, o := range committed {
+		samples[i] = timelag.Sample{
+			Key:     timelag.Key{Group: o.Group, Topic: o.Topic, Partition: o.Partition},
+			TopicID: o.TopicID, Committed: o.Offset, Start: ends[i].Start, End: ends[i].End,
+		}
+	}
+	return samples
+}
+
 // registerGroups registers the metrics of the consumer groups that this node coordinates.
 func (c *Core) registerGroups(reg prometheus.Registerer) {
-	var last cachedValue[groupLags]
-	lags := func() groupLags { return last.get(c.env.Clock, lagAge, c.findLags) }
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
-		for _, l := range lags().all {
-			emit([]string{groupLabel(l.group), l.topic}, float64(l.sum), float64(l.most))
+		for _, l := range c.lags(lagAge).all {
+			emit([]string{groupLabel(l.group), l.topic},
+				float64(l.sum), float64(l.most), l.waited.Seconds(), l.stalled.Seconds(), l.idle.Seconds())
 		}
 	}}
 	l.add(prometheus.GaugeValue, "group_lag_records", "Total lag of a consumer group in a topic, in offsets, reported by "+
-		"its coordinator. Limited to the 1000 group-topic pairs with the highest lag.", "group", "topic")
+		"its coordinator. Limited to 1000 group-topic pairs: the stalled ones, and those with the highest lag.", "group", "topic")
 	l.add(prometheus.GaugeValue, "group_lag_max_records",
 		"Highest partition lag of a consumer group in a topic, in offsets, reported by its coordinator.", "group", "topic")
+	l.add(prometheus.GaugeValue, "group_lag_seconds",
+		"How long the oldest unread record of a topic has waited for a consumer group. A new coordinator counts from zero.", "group", "topic")
+	l.add(prometheus.GaugeValue, "group_stalled_seconds",
+		"The longest time for which a partition's committed offset has not moved while records wait.", "group", "topic")
+	l.add(prometheus.GaugeValue, "group_idle_seconds",
+		"For how long a consumer group has had neither subscribers nor commits in a topic.", "group", "topic")
 	reg.MustRegister(l)
 	m := metrics{reg: reg}
 	m.gauge("group_lags_left_out", "Group-topic pairs omitted from the lag metrics because of the cardinality limit.", func() float64 {
-		return float64(lags().left)
+		return float64(c.lags(lagAge).left)
 	})
 	m.gauge("groups_memory_bytes", "Approximate memory used by the members and offsets of the groups that this node coordinates.",
 		func() float64 { return float64(c.coordinator.Memory()) })

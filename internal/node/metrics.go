@@ -73,6 +73,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerSpool(reg)
 	c.registerTopics(reg)
 	c.registerGroups(reg)
+	c.registerUsers(reg)
 	c.registerHealth(reg)
 	c.registerClock(reg)
 	c.registerRacks(reg)

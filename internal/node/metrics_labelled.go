@@ -1,6 +1,9 @@
 package node
 
 import (
+	"strconv"
+	"unicode/utf8"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/base/version"
@@ -51,6 +54,34 @@ func (c *Core) registerTopics(reg prometheus.Registerer) {
 	l.add(prometheus.CounterValue, "topic_produced_records_total", "Records written to partitions that this node leads.", "topic")
 	l.add(prometheus.CounterValue, "topic_fetched_bytes_total", "Bytes of record batches that this node has read for clients.", "topic")
 	reg.MustRegister(l)
+}
+
+// registerUsers registers the traffic of each user. Users above 1,000 share the series labelled "(others)".
+func (c *Core) registerUsers(reg prometheus.Registerer) {
+	l := &labelled{collect: func(emit func([]string, ...float64)) {
+		for _, u := range c.broker.Users() {
+			emit([]string{userLabel(u.User)}, float64(u.Produced), float64(u.Fetched), float64(u.Requests), u.Throttle.Seconds())
+		}
+	}}
+	l.add(prometheus.CounterValue, "user_produced_bytes_total", "Bytes of record batches that a user has produced through this node. "+
+		"Users beyond the first 1000 share the label `(others)`.", "user")
+	l.add(prometheus.CounterValue, "user_fetched_bytes_total", "Bytes of record batches that a user has fetched through this node.", "user")
+	l.add(prometheus.CounterValue, "user_requests_total", "Requests that a user has sent to this node.", "user")
+	l.add(prometheus.CounterValue, "user_throttle_seconds_total", "Delays that client quotas have imposed on a user's connections.", "user")
+	reg.MustRegister(l)
+}
+
+// userLabel returns activity.UserTotals.User as a label's value. No two users get the same one.
+func userLabel(user string) string {
+	const others = "(others)"
+
+	switch {
+	case user == "":
+		return others
+	case user == others || !utf8.ValidString(user):
+		return strconv.Quote(user)
+	}
+	return groupLabel(user)
 }
 
 // registerBuild registers the version, revision and Go release of this build.

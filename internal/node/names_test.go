@@ -49,6 +49,9 @@ func TestAProtectedNodeShowsNamesOnlyForCredentials(t *testing.T) {
 		if strings.Contains(anonymous, "salaries") != trusts || strings.Contains(read(url.UserPassword("root", "guess")), "salaries") != trusts {
 			t.Errorf("trusts its machine: %v, and the metrics are\n%s", trusts, anonymous)
 		}
+		if !strings.Contains(anonymous, "chronik_user_produced_bytes_total{") || strings.Contains(anonymous, `user="root"`) != trusts {
+			t.Errorf("trusts its machine: %v, and the users' metrics are in\n%s", trusts, anonymous)
+		}
 		if !strings.Contains(read(url.UserPassword("root", "correct horse")), "salaries") {
 			t.Error("a user gets no names")
 		}

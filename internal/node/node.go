@@ -184,6 +184,7 @@ func Open(o Options) (*Node, error) {
 			n.fail(err)
 		}
 	})
+	n.wg.Go(func() { watchLags(n) })
 	if o.Console != nil { // even with this node's console off, because other nodes query the history
 		n.wg.Go(func() { keepHistory(n) })
 	}

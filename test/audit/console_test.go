@@ -73,6 +73,7 @@ func (c *cluster) useGroupPages(m *member, topic string) {
 
 	group := "name=billing&topic=" + topic
 	c.confirm(m, "/group/offsets", group+"&to=start", audit.OffsetsSet, "group=billing old=0:5 new=0:0 rewind=true")
+	c.confirm(m, "/group/skip", group+"&partition=0", audit.OffsetsSet, "group=billing old=0:0 new=0:1")
 	c.confirm(m, "/group/delete-offsets", group, audit.OffsetsDeleted, "group=billing topic="+topic)
 	c.confirm(m, "/group/delete", group, audit.GroupDeleted, "group=billing")
 }

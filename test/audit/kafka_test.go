@@ -106,6 +106,7 @@ func (c *cluster) removeMember(m *member, topic string) {
 		_, err := m.admin.LeaveGroup(ctx, kadm.LeaveGroup(group).InstanceIDs("pod-0"))
 		return err
 	})
+	c.skipRecord(m, topic)
 }
 
 func (c *cluster) changeShareGroup(m *member, topic string) {

@@ -66,6 +66,8 @@ func quickRules(t *testing.T) string {
 	rules := regexp.MustCompile(`(?m)^( +for:) [0-9]+[mh]$`).ReplaceAllString(read(t, folder+"alerts.yml"), "$1 5s")
 	for _, r := range [][2]string{
 		{"chronik_transactions_oldest_seconds > 900", "chronik_transactions_oldest_seconds > 3"},
+		{"(chronik_group_lag_seconds) > 900", "(chronik_group_lag_seconds) > 3"},
+		{"(chronik_group_lag_records[15m])) > 0", "(chronik_group_lag_records[15m])) > 1"},   // Other faults leave single records.
 		{"(chronik_share_stalled_seconds) > 900", "(chronik_share_stalled_seconds) > 86400"}, // The test's share group has no workers.
 		{"> 5 * (sum by (job) (chronik_partitions_led) + 1)", "> 0.5 * (sum by (job) (chronik_partitions_led) + 1)"},
 	} {

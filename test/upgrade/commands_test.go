@@ -26,6 +26,7 @@ type step struct {
 	plans bool // it only shows a plan, which is an error from 0.9.0 on
 	ends  bool // it concerns a move that may have ended before: an empty JSON list or that refusal is right too
 	grows bool // a later release may print more lines, for example for new configs
+	timed bool // from 0.9.0 on it has the columns TIME-LAG and STALLED
 }
 
 // script uses every command that talks to a cluster and that the previous release has, as people
@@ -64,7 +65,7 @@ func script(t *testing.T) []step {
 		{args: "consume orders -p 0 -e", exact: true},
 		{args: "group list"},
 		{args: "group ls --type classic --state Empty"},
-		{args: "group describe readers"},
+		{args: "group describe readers", timed: true},
 		{args: "group offsets readers"},
 		{args: "group lag readers"},
 		{args: "group seek readers --to start -t orders", plans: true},
@@ -209,6 +210,9 @@ func (c *cluster) play(b *build, steps []step) []string {
 		if (err != nil) != s.fails {
 			c.t.Errorf("%s with %s: chronik %s: %v (to be refused: %v)", c.versions(), b.name, s.args, err, s.fails)
 		}
+		if s.timed && b == newer {
+			printed = timeColumns.ReplaceAllString(printed, "$1$2")
+		}
 		if printed = strings.ReplaceAll(printed, dir, "DIR"); !s.exact {
 			printed = shape(printed)
 		}
@@ -216,6 +220,9 @@ func (c *cluster) play(b *build, steps []step) []string {
 	}
 	return out
 }
+
+// timeColumns matches a line of nine columns, and captures all but the seventh and the eighth.
+var timeColumns = regexp.MustCompile(`(?m)^((?:\S+ +){6})\S+ +\S+ +(\S+)$`)
 
 var moveHasEnded = regexp.MustCompile("nothing is moving|NO_REASSIGNMENT_IN_PROGRESS")
 

@@ -27,8 +27,13 @@ const maxNamedMembers = 5
 func errMembers(code error, g client.GroupDetail) error {
 	var names []string
 	for _, m := range g.Members[:min(len(g.Members), maxNamedMembers)] {
-		names = append(names, strings.TrimSpace(m.Client+" "+strings.TrimPrefix(m.Host, "/")))
+		names = append(names, describeMember(m))
 	}
 	return client.Refusal(code, fmt.Sprintf("group %s is in use. Stop its %s first: %s",
 		g.Group, counted(len(g.Members), "member"), strings.Join(names, ", ")))
+}
+
+// describeMember returns a member's client id and host.
+func describeMember(m client.Member) string {
+	return strings.TrimSpace(m.Client + " " + strings.TrimPrefix(m.Host, "/"))
 }

@@ -104,6 +104,8 @@ type PartitionLag struct {
 	Member    string `json:"member"`
 	Members   int    `json:"members,omitempty"` // share group members assigned to it; Member is then empty
 	Error     string `json:"error,omitempty"`
+	// Time is set by AddTimeLags, unless it is unknown.
+	Time *TimeLag `json:"time_lag,omitempty"`
 	// Limit names the limit that is holding back delivery of the partition's records to a share group: see queueLimits.
 	Limit string `json:"limit,omitempty"`
 	// Scheduled, Blocked, Risk, Dropped and StalledSeconds are those of adminapi.Jobs.

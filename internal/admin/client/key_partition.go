@@ -64,7 +64,7 @@ func (s *Cluster) PartitionOfKey(ctx context.Context, t Topic, key []byte) (int3
 const springOrigin = "kafka_dlt-original-"
 
 // originPrefixes has the same for share groups, Kafka Connect, Kafka Streams and Spring.
-var originPrefixes = []string{"__dlq.errors.", "__connect.errors.", "__streams.errors.", springOrigin}
+var originPrefixes = []string{deadLetterPrefix, "__connect.errors.", "__streams.errors.", springOrigin}
 
 // SourcePartition returns the partition of a topic from which a dead letter came, if its headers name one.
 func SourcePartition(deadLetter *kgo.Record, source Topic) (_ int32, ok bool) {

@@ -343,6 +343,9 @@ func (r *requeuing) writtenAfter(ctx context.Context, rec *kgo.Record, at time.T
 	return ahead.Milliseconds() > allowed, err
 }
 
+// deadLetterPrefix begins the names of the headers that say where a dead letter came from.
+const deadLetterPrefix = "__dlq.errors."
+
 // deadLetterOrigin names the job of a dead letter.
 type deadLetterOrigin struct {
 	group, topic string
@@ -355,7 +358,7 @@ type deadLetterOrigin struct {
 func readDeadLetter(deadLetter *kgo.Record) (from deadLetterOrigin, own []kgo.RecordHeader, ok bool) {
 	says := map[string]string{}
 	for _, h := range deadLetter.Headers {
-		if name, ok := strings.CutPrefix(h.Key, "__dlq.errors."); ok {
+		if name, ok := strings.CutPrefix(h.Key, deadLetterPrefix); ok {
 			says[name] = string(h.Value)
 		} else {
 			own = append(own, h)

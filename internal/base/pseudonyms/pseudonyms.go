@@ -12,7 +12,7 @@ import (
 )
 
 // Labels are the labels whose values the cluster's users choose.
-var Labels = []string{"topic", "group", "prefix", "owner", "description", "link", "table"}
+var Labels = []string{"topic", "group", "prefix", "owner", "description", "link", "table", "user"}
 
 // Gatherer replaces the values of Labels. A name has the same pseudonym wherever the secret is the same, so
 // alerts can still follow a series, add it up over the nodes, and join it with others.

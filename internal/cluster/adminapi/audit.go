@@ -10,6 +10,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		DiagnosticsTag: audit.Logs(audit.FileCollected),
 		LinksTag:       audit.Logs(audit.LinkCommand),
 		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
+		SkipTag:        audit.Logs(audit.MemberRemoved),
 		UncleanTag:     audit.Logs(audit.UncleanElection),
 
 		ConnectionsTag:    audit.Logs(audit.ClientsDisconnected),
@@ -37,6 +38,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		SchemaFloorTag:   audit.ReadOnly,
 		SigningKeysTag:   audit.ReadOnly,
 		SuperOnlyTag:     audit.ReadOnly,
+		TimeLagsTag:      audit.ReadOnly,
 		TroublesTag:      audit.ReadOnly,
 		UndecidedTag:     audit.ReadOnly,
 	}

@@ -89,6 +89,12 @@ const (
 	// NotesTag is empty in DescribeLogDirs, and has a list of Note in the response. It carries all new facts of the status.
 	NotesTag uint32 = 0x63_6833
 
+	// TimeLagsTag is empty in a group of OffsetFetch. Each topic of that group then has a TimeLags in the response.
+	TimeLagsTag uint32 = 0x63_6834
+
+	// SkipTag has a Skip in OffsetCommit, and a SkipResult in the response.
+	SkipTag uint32 = 0x63_6835
+
 	// PoliciesTag carries a PolicyQuery in a DescribeCluster request, and a list of policy.Report in the response. In an
 	// IncrementalAlterConfigs request it carries a PolicyCommand, and in the response a PolicyResult.
 	PoliciesTag uint32 = 0x63_6854

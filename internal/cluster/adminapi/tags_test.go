@@ -11,7 +11,7 @@ import (
 // pinned has the last letter of each tag. The compiler refuses two equal keys, so the tags are distinct.
 var pinned = map[uint32]byte{
 	ClientsTag:     '`',
-	ContainmentTag: '0', RebalancesTag: '1', IdleTag: '2', NotesTag: '3',
+	ContainmentTag: '0', RebalancesTag: '1', IdleTag: '2', NotesTag: '3', TimeLagsTag: '4', SkipTag: '5',
 
 	DeletionsTag: 'D', SigningKeysTag: 'K', PoliciesTag: 'T',
 

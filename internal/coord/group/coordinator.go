@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/group/rebalances"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/coord/group/timelag"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -189,6 +190,7 @@ type Coordinator struct {
 	idleBytes  atomic.Int64  // the part of usedBytes that belongs to idle groups
 	shareCalls atomic.Uint64 // the last ShareCall.Sequence
 	rebalances *rebalances.History
+	timeLags   timelag.Tracker
 
 	memoryRejections, countRejections budget.Rejections
 

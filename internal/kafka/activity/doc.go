@@ -12,6 +12,8 @@
 //
 // So a heavy client keeps its name, and an application that takes a new id for each message shows as one heavy row.
 //
+// Beside that, each user has totals since the node's start, for the metrics (users.go).
+//
 // The package also selects connections by their clients, and remembers who has used an old password (connections.go).
 //
 // A connection remembers its row, so a request normally takes only that row's lock. Ledger.mu is taken before row.mu.

@@ -17,6 +17,9 @@ type Ledger struct {
 	mu        sync.Mutex
 	intervals [adminapi.ClientIntervals]*interval
 	open      map[*Conn]struct{} // the connections that have made a request
+
+	users      map[string]*userCounters
+	otherUsers userCounters
 }
 
 // Conn counts the requests of one connection. Its methods must not be called concurrently.
@@ -32,8 +35,9 @@ type Conn struct {
 	name     adminapi.ClientName
 	clientID string // before it was shortened
 	interval uint64
-	row      *row   // nil before the first request
-	group    string // the last group that a request has used
+	row      *row          // nil before the first request
+	user     *userCounters // nil before authentication
+	group    string        // the last group that a request has used
 }
 
 // Connect returns the Conn for a new connection from an IP address. The caller must close it. A virtual connection exists
@@ -81,6 +85,9 @@ func (c *Conn) Record(now time.Time, r *Request) {
 
 	r.Usage.diskBytes = 0
 	c.count(now, r, &done)
+	if c.user != nil {
+		c.user.add(r)
+	}
 }
 
 // RecordDiskReads counts the disk reads that the last request's usage has gained since Record.
@@ -124,6 +131,7 @@ func (c *Conn) recordInNewRow(number uint64, r *Request, done *tally) {
 	c.name = name
 	c.clientID = r.ClientID
 	c.interval = number
+	c.user = l.countersOf(r.User, number)
 	c.row = l.interval(number).rowFor(0, name)
 	c.row.add(done)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -57,6 +58,9 @@ func handleOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r k
 	log := b.announceCommit(rc, did, req.Group)
 	resp := b.commitOffsets(ctx, rc, may, img, req, did)
 	if did != nil {
+		if adminapi.Has(&req.UnknownTags, adminapi.SkipTag) {
+			log.skipped(req.Group, resp)
+		}
 		log.commits(commitResults(img, req, resp), did, "group", req.Group)
 	}
 
@@ -125,6 +129,11 @@ func (b *Broker) commitOffsets(
 			c.add(t, kerror, p, rp.Metadata, &op.ErrorCode)
 		}
 	}
+	if adminapi.Has(&req.UnknownTags, adminapi.SkipTag) {
+		b.skip(ctx, c, err, req, resp, did)
+		return resp
+	}
+
 	commit.Partitions = c.partitions
 	c.write(ctx, err, func(done func([]error, error)) { b.coordinators.groups.Commit(commit, done) })
 	return resp

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -208,6 +209,9 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 	if err != nil {
 		out.ErrorCode, _ = b.env.Refusal(rc, err)
 		return
+	}
+	if adminapi.Has(&rg.UnknownTags, adminapi.TimeLagsTag) {
+		defer b.putTimeLags(img, byID, out)
 	}
 	if rg.Topics == nil {
 		out.Topics = allOffsets(img, byID, got)

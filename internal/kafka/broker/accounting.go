@@ -23,6 +23,9 @@ import (
 // errConnectionClosed names the outcome of a request that has closed its connection. It is never sent.
 var errConnectionClosed = &kerr.Error{Message: "CONNECTION_CLOSED"}
 
+// Users returns what each user has done on this node.
+func (b *Broker) Users() []activity.UserTotals { return b.clients.ledger.Users(b.env.Clock.Now()) }
+
 // virtual reports whether the node has made the connection for a single request (answerConsole).
 func (c *conn) virtual() bool { return c.mode.Private() && c.mode.Name != request.HTTPListener }
 

@@ -44,6 +44,8 @@ type changeLog struct {
 	subject []any
 	// routine says that applications send this request all day, so that its announcement may be merged.
 	routine bool
+	// skip says that a commit skips records, so that it is never merged.
+	skip bool
 
 	// dryRun says that the request changes nothing. Only a policy's refusals are logged then, because Chronik's tools
 	// send no change whose dry run has failed.

@@ -96,7 +96,7 @@ func (b *Broker) announceCommit(rc *request.Context, did *effects, groupID strin
 func (l *changeLog) commits(results partitionResults, did *effects, fields ...any) {
 	defer l.end()
 	results.each(func(topic string, err error, offsets []audit.Offset) {
-		routine := true
+		routine := !l.skip
 		for i := range offsets {
 			o := &offsets[i]
 			old, known := did.replaced(topic, o.Partition)

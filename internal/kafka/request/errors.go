@@ -109,6 +109,7 @@ var codes = []struct {
 	{group.ErrGroupNotFound, kerr.GroupIDNotFound},
 	{group.ErrNonEmptyGroup, kerr.NonEmptyGroup},
 	{group.ErrUnstable, kerr.UnstableOffsetCommit},
+	{group.ErrOffsetMoved, kerr.OffsetOutOfRange},
 	{group.ErrSubscribed, kerr.GroupSubscribedToTopic},
 	{txn.ErrConcurrent, kerr.ConcurrentTransactions},
 	{txn.ErrUnknownProducer, kerr.InvalidProducerIDMapping},

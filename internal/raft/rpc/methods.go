@@ -66,6 +66,8 @@ const (
 	MethodDiagnostics uint16 = 0x0e41
 	// MethodRefreshLogin carries a sealed session of the console, whose tokens the receiver refreshes.
 	MethodRefreshLogin uint16 = 0x0e42
+	// MethodNextRecords asks the leader of partitions whether records wait at offsets that groups have committed.
+	MethodNextRecords uint16 = 0x0e50
 	// MethodTier carries a tier.Request.
 	MethodTier uint16 = 0x1200
 	// MethodBackup carries a backup.Request.

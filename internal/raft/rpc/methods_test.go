@@ -29,6 +29,7 @@ var pinned = map[uint16]uint16{
 	MethodRegistry:          0x0c00,
 	MethodRecovery:          0x0d00,
 	MethodSurvivingMetadata: 0x0d01,
+	MethodNextRecords:       0x0e50,
 	MethodHistory:           0x0e40,
 	MethodDiagnostics:       0x0e41,
 	MethodRefreshLogin:      0x0e42,

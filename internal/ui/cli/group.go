@@ -23,7 +23,8 @@ import (
 func groupCommand() *cobra.Command {
 	o := &session.Options{}
 	cmd := session.AddFlags(&cobra.Command{Use: "group", Short: "Manage consumer, share and streams groups and their offsets"}, o)
-	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o), groupDeleteOffsets(o))
+	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupSkip(o), groupRequeue(o),
+		groupDelete(o), groupDeleteOffsets(o))
 	return cmd
 }
 
@@ -61,6 +62,9 @@ func groupDescribe(o *session.Options) *cobra.Command {
 				return err
 			}
 			s.AddKeyStatuses(ctx, out)
+			for i := range out {
+				s.AddTimeLags(ctx, &out[i])
+			}
 
 			// A script would take the rows of a further table for partitions.
 			file, isFile := printable.Raw(cmd.OutOrStdout()).(*os.File)
@@ -91,7 +95,7 @@ func showGroup(s *session.Session, d client.GroupDetail) {
 	} else if d.Unknown > 0 {
 		lag = "unknown, at least " + lag
 	}
-	what, head := "group", "TOPIC PARTITION COMMITTED END LAG MEMBER ERROR"
+	what, head := "group", "TOPIC PARTITION COMMITTED END LAG MEMBER TIME-LAG STALLED ERROR"
 	if d.Type == client.ShareGroup {
 		what, head = "share group", "TOPIC PARTITION START END LAG MEMBERS ERROR"
 	} else if d.Type == client.StreamsGroup {
@@ -121,11 +125,13 @@ func showGroup(s *session.Session, d client.GroupDetail) {
 	}
 	lines = nil
 	for _, p := range d.Partitions {
+		line := []string{p.Topic, fmt.Sprint(p.Partition), client.Number(p.Committed), client.Number(p.End), client.Number(p.Lag)}
 		if d.Type == client.ShareGroup {
-			p.Member = fmt.Sprint(p.Members)
+			line = append(line, fmt.Sprint(p.Members))
+		} else {
+			line = append(line, client.OrDash(p.Member), p.Time.String(), client.OrDash(p.Time.Stalled()))
 		}
-		lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), client.Number(p.Committed), client.Number(p.End),
-			client.Number(p.Lag), client.OrDash(p.Member), client.OrDash(p.Error)})
+		lines = append(lines, append(line, client.OrDash(p.Error)))
 	}
 	if len(lines) > 0 {
 		s.Table(head, lines)

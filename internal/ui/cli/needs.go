@@ -92,6 +92,7 @@ var commandNeeds = map[string][]need{
 
 	"group":         {onGroup(auth.Describe, arguments), onTopic(auth.Describe, unnamed)},
 	"group seek":    {onGroup(auth.Read, arguments), onGroup(auth.Describe, flagged("to-group")), onTopic(auth.Read, flagged("topic")), onTopic(auth.Read, unnamed)},
+	"group skip":    {onGroup(auth.Read, arguments), onTopic(auth.Read, flagged("topic")), onTopic(auth.Write, flagged("dead-letter-topic"))},
 	"group requeue": {onGroup(auth.Describe, arguments), onGroup(auth.DescribeConfigs, arguments), onTopic(auth.Describe, unnamed)},
 	"group delete":  {onGroup(auth.Delete, arguments), onTopic(auth.Describe, unnamed)},
 

@@ -49,6 +49,7 @@ func group(r *request) (view, error) {
 		return view{}, err
 	}
 	r.AddRebalances(r.ctx, g)
+	r.AddTimeLags(r.ctx, g)
 
 	if wantsJSON(r.Request) {
 		return view{Data: []client.GroupDetail{*g}}, nil

@@ -18,6 +18,16 @@ var seekForm = form[change.SeekGroup]{
 	back: func(s change.SeekGroup) template.URL { return linkToGroup(s.Group) },
 }
 
+var skipForm = form[change.SkipRecord]{
+	title: "Skip a record", nav: "Groups", button: "Skip the record",
+	parse: func(r *request) (change.SkipRecord, error) {
+		field := r.FormValue
+		return change.ParseSkipRecord(field("name"), field("topic"), field("partition"), field("offset"), "", field("letters"))
+	},
+	name: func(s change.SkipRecord) string { return s.Group },
+	back: func(s change.SkipRecord) template.URL { return linkToGroup(s.Group) },
+}
+
 var deleteGroupForm = form[change.DeleteGroups]{
 	title: "Delete a group", nav: "Groups", button: "Delete the group",
 	parse: func(r *request) (change.DeleteGroups, error) {

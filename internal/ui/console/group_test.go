@@ -62,6 +62,7 @@ func TestAGroupsPageHasOneLagWithTotalsAndTimes(t *testing.T) {
 	s.logIn("ann")
 	s.reads(page, "needs the permission read on wide.")
 	s.reads(page, at(2).Format(time.DateTime))
+	s.reads(page, "wide 0 1 3 2 – &gt;") // A time lag needs no such permission.
 }
 
 func TestMembersWithTheSameClientIDAreToldApartByHost(t *testing.T) {

@@ -34,6 +34,7 @@ var (
 		"/topics": {topic: "create"}, "/topic/write": {topic: "write"}, "/topic/grow": {topic: "alter"},
 		"/topic/trim": {topic: "delete"}, "/topic/delete": {topic: "delete"},
 		"/setting/change": {topic: "describe,alter-configs", cluster: "alter-configs"},
+		"/group/skip":     {topic: "read", group: "read"},
 		"/group/offsets":  {topic: "read", group: "read"}, "/group/delete": {group: "delete"},
 		"/moves": {cluster: "alter-configs"}, "/moves/throttle": {topic: "alter-configs", cluster: "describe,alter-configs"},
 		"/moves/cancel": {cluster: "alter"}, "/node/drain": {cluster: "describe,alter-configs"}, "/node/remove": {cluster: "alter"},

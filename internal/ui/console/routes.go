@@ -89,6 +89,7 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/quota/change", audit.Logs(audit.QuotasChanged), quotaForm)
 
 	confirmed(c, "/group/offsets", audit.Logs(audit.OffsetsSet), seekForm)
+	confirmed(c, "/group/skip", audit.Logs(audit.OffsetsSet), skipForm)
 	confirmed(c, "/group/delete", audit.Logs(audit.GroupDeleted), deleteGroupForm)
 	confirmed(c, "/group/delete-offsets", audit.Logs(audit.OffsetsDeleted), deleteOffsetsForm)
 	c.show("/group/requeue", "confirm", requeueForm.preview)

@@ -124,3 +124,13 @@ func (g *Group) Identity(id string) Identity {
 
 // StaticMember returns the id of the member that has an instance id, or "".
 func (g *Group) StaticMember(instance string) string { return g.statics[instance] }
+
+// Owners returns the members that have a partition, or have yet to revoke it.
+func (g *Group) Owners(p Partition) (ids []string) {
+	for _, id := range g.ids {
+		if g.Current(id).since(p) >= 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}

@@ -111,6 +111,18 @@ func Revokes(subscription, assignment []byte) bool {
 	return err == nil && len(lost) > 0
 }
 
+// MayOwn reports whether a classic member owns a partition according to its subscription, or has it in one of the
+// assignments. Parts that can't be read name no partition.
+func MayOwn(topic string, partition int32, subscription []byte, assignments ...[]byte) (owns bool) {
+	match := func(name string, p int32) { owns = owns || name == topic && p == partition }
+
+	_, _ = ReadSubscription(subscription, nil, match)
+	for _, assignment := range assignments {
+		_ = readAssignment(assignment, match)
+	}
+	return owns
+}
+
 // readNamed reads partitions by the names of their topics. It skips names that no topic can have.
 func readNamed(r *kbin.Reader, each func(name string, partition int32)) {
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {

@@ -144,3 +144,18 @@ func (g *Group) CheckCommit(id string, epoch int32, topic string, partition int3
 	}
 	return nil
 }
+
+// Owners returns the members that have the active task of a source partition, or have yet to revoke it.
+func (g *Group) Owners(topic string, partition int32) (ids []string) {
+	sub, read := g.readers[topic]
+	if !read {
+		return nil
+	}
+
+	for _, id := range g.Members() {
+		if _, has := g.current[id].since[task{sub, partition}]; has {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
