@@ -51,6 +51,7 @@ func startPasswordCluster(t *testing.T, size int) *passwordCluster {
 		c.gateway = fmt.Sprint("127.0.0.1:", ports[0])
 		ports = ports[1:]
 		cfg.HTTP.Addr = c.gateway
+		cfg.Registry.Addr = "127.0.0.1:0"
 		cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
 		cfg.BootstrapUserFile = admins
 		cfg.ConsoleAccess = config.ForUsers
@@ -244,6 +245,8 @@ func TestAPasswordIsRotatedWithoutDowntime(t *testing.T) {
 	web := c.newBrowser()
 	web.useGateway("ann", "second-ann", http.StatusOK)
 	web.useGateway("ann", "first-ann", http.StatusOK)
+	res, err := web.Get("http://ann:first-ann@" + c.nodes[1].RegistryAddr() + "/schemas/types")
+	web.want(http.StatusOK, "", res, err)
 
 	if err := c.setThroughKafka("ann", "second-ann"); err == nil || !strings.Contains(err.Error(), "being rotated") {
 		t.Errorf("Kafka's API during the rotation: %v", err)
@@ -256,7 +259,8 @@ func TestAPasswordIsRotatedWithoutDowntime(t *testing.T) {
 	poll.Until(t, bound, "the nightly job has left", func() bool {
 		return strings.Contains(c.administer("user rotations"), "ann nightly-* 127.0.0.1 0")
 	})
-	listed := c.administer("user rotations", "ann before 127.0.0.1 3 now on command", "ann chronik-console", "ann http 127.0.0.1 1")
+	listed := c.administer("user rotations", "ann before 127.0.0.1 3 now on command", "ann chronik-console", "ann http 127.0.0.1 1",
+		"ann schema-registry")
 	if strings.Contains(listed, "updated") || strings.Contains(listed, "bystander") {
 		t.Errorf("other clients are listed: %s", listed)
 	}
