@@ -2,8 +2,6 @@
 GO ?= go
 STATICCHECK_VERSION = v0.8.2
 PROTOC_GEN_GO_VERSION = v1.36.12
-PREVIOUS_RELEASE = 1ae45391
-MINUTES ?= 30
 
 .DEFAULT_GOAL := help
 
@@ -18,18 +16,37 @@ test: ## the quick tests, as "go test ./..."
 check: fmt-check vet staticcheck test ## before you send any change: the linters and the quick tests
 
 check-storage: ## also after a change of storage or replication: simulated faults, power cuts and the upgrade
-	$(MAKE) sim powercuts everycut upgrade CUTS=1000 BRIEF=1
+	CUTS=1000 BRIEF=1 test/suite sim powercuts everycut upgrade
 
 check-protocol: ## also after a change of Kafka's APIs: Kafka's recorded responses, and the race detector
-	$(MAKE) conformance-recorded race BRIEF=1
+	test/suite answers some-races
 
 docs: ## regenerate the generated pages in docs/
-	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
+	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli ./test/ci -run TestDocs -count=1
 
 SITE_TOOLS ?= $(HOME)/.cache/chronik-site
 site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.15)
 	bash test/venv.sh "$(SITE_TOOLS)" deploy/site/requirements.txt
 	"$(SITE_TOOLS)/bin/mkdocs" build
+
+##@ The suites of test/suites.txt
+
+# Make passes the variables of its command line on. ONLY is a pattern, so make must not expand its dollar signs.
+override ONLY := $(value ONLY)
+export ONLY
+unexport NAME
+
+suite: ## run a suite, as in "make suite NAME=chaos MINUTES=5"; without NAME, list them with their variables
+	@test/suite $(NAME)
+
+sim: ## simulate SEEDS clusters, from the seed FROM; SCENARIO=name as in "chronik sim --help"
+	@test/suite sim
+
+upgrade: ## upgrade a cluster of each release; BRIEF=1 only of the previous one
+	@test/suite upgrade
+
+bench: ## compare with Apache Kafka (needs Java 25 and Maven) and NATS; ROWS=name,name ROUNDS= DIR=
+	@test/suite bench
 
 ##@ Packages, generated code and linters
 
@@ -66,8 +83,6 @@ staticcheck: ## staticcheck, installed by its module name
 ACTIONLINT_VERSION = v1.7.12
 workflows: ## check the GitHub workflows with actionlint, installed by its module name
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION) .github/workflows/*.yml
-
-include test/targets.mk bench/targets.mk
 
 # No target makes a file of its name.
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' $(MAKEFILE_LIST))

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command faults measures the impact on clients when a node, its disk or its network is slow, and
-// prints a table in Markdown. "make help" lists its targets.
+// prints a table in Markdown. The suites bench-faults, bench-vanished and bench-zones run it.
 //
 // Each server is a real process on a test host of its own, which is a network namespace without
 // external connectivity. For each row the program starts itself again in new namespaces. When that

@@ -1,5 +1,5 @@
 # Alerts for a Chronik cluster. docs/monitoring.md says how to use them, and docs/troubleshooting.md what each asks you to do.
-# `make monitoring` starts servers, injects the faults, and checks that each rule fires for its fault and for nothing else.
+# `make suite NAME=monitoring` starts servers, injects the faults, and checks that each rule fires for its fault and for nothing else.
 # The Helm chart's rules.yaml adds its release's labels to every selector of up{...} and of a metric of Chronik.
 groups:
   - name: chronik-availability

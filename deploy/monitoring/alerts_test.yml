@@ -1,4 +1,4 @@
-# Faults that no server can be brought to in a few seconds, for `promtool test rules`. `make monitoring` makes all others.
+# Faults that no server can be brought to in a few seconds, for `promtool test rules`. `make suite NAME=monitoring` makes all others.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:

@@ -18,7 +18,7 @@ import (
 )
 
 // These tests enumerate the faults that the promise of docs/data-corruption.md covers, for three replicas.
-// They run a fixed sample. With CHRONIK_EVERY_FAULT=1 (make everyfault) they run all cases.
+// They run a fixed sample. With CHRONIK_EVERY_FAULT=1 (make suite NAME=everyfault) they run all cases.
 
 var everyFault = os.Getenv("CHRONIK_EVERY_FAULT") != ""
 

@@ -1,5 +1,5 @@
 // Command avro compares package schema with Avro's Java library: both must print random pairs of
-// schemas alike, and agree on whether one reads the other. Run it with "make avro-java".
+// schemas alike, and agree on whether one reads the other. Run it with "make suite NAME=avro".
 package main
 
 import (

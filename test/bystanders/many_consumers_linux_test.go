@@ -35,7 +35,7 @@ func TestManyConsumers(t *testing.T) {
 	server := os.Getenv("CHRONIK_MANY_CONSUMERS")
 	switch server {
 	case "":
-		t.Skip("make bench-consumers runs this benchmark")
+		t.Skip("make suite NAME=bench-consumers runs this benchmark")
 	case "chronik":
 		server = harness.BuildForTest(t)
 	}

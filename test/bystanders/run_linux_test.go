@@ -64,7 +64,7 @@ func TestEveryLimit(t *testing.T) {
 	server := os.Getenv("CHRONIK_BYSTANDERS")
 	switch server {
 	case "":
-		t.Skip("make bystanders runs this test")
+		t.Skip("make suite NAME=bystanders runs this test")
 	case "chronik":
 		server = harness.BuildForTest(t)
 	}

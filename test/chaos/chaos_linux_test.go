@@ -63,7 +63,7 @@ func TestChaos(t *testing.T) {
 		total.mustHaveFired(t, minutes)
 		return
 	}
-	t.Logf("seed %d; again: make chaos MINUTES=%g SEED=%d", seed, minutes, seed)
+	t.Logf("seed %d; again: make suite NAME=chaos MINUTES=%g SEED=%d", seed, minutes, seed)
 	if isolated {
 		if err := traces(); err != nil {
 			t.Logf("no failed fsyncs: strace is missing, or may not trace here: %v", err)

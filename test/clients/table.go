@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	beginMark = "<!-- make clients writes from here -->"
+	beginMark = "<!-- make suite NAME=clients writes from here -->"
 	endMark   = "<!-- to here -->"
 )
 

@@ -84,7 +84,7 @@ func TestBatchesAreTakenAsByKafka(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(ours) != len(kafka) {
-		t.Errorf("%d answers, %d are recorded: make conformance records them again", len(ours), len(kafka))
+		t.Errorf("%d answers, %d are recorded: make suite NAME=conformance records them again", len(ours), len(kafka))
 	}
 	used := make([]bool, len(allowedBatches))
 	for _, k := range slices.Sorted(maps.Keys(ours)) {

@@ -86,7 +86,7 @@ func TestAnswersAreKafkasInAnOutage(t *testing.T) {
 	answersAre(t, c, outageAPIs(), filepath.Join("testdata", "outage"), allowedInOutage)
 }
 
-// The same with processes, of which one is killed. "make conformance" runs this test.
+// The same with processes, of which one is killed. "make suite NAME=conformance" runs this test.
 func TestAnswersAreKafkasWhenABrokerIsKilled(t *testing.T) {
 	if os.Getenv("CHRONIK_CONFORMANCE") != "all" {
 		t.Skip("CHRONIK_CONFORMANCE=all is not set")
@@ -142,13 +142,13 @@ func answersAre(t *testing.T, c *cluster, script []api, dir string, allowed []al
 				t.Fatal(err)
 			}
 			if !some && len(answers) != len(kafka) {
-				t.Errorf("%d answers, %d are recorded: make conformance records them again", len(answers), len(kafka))
+				t.Errorf("%d answers, %d are recorded: make suite NAME=conformance records them again", len(answers), len(kafka))
 			}
 			shown := map[string]int{}
 			for step, answer := range answers {
 				want, ok := kafka[step]
 				if !ok {
-					t.Errorf("%q is not recorded: make conformance records it", step)
+					t.Errorf("%q is not recorded: make suite NAME=conformance records it", step)
 					continue
 				}
 				compare("", want, asJSON(answer), func(path string, k, o tree) {

@@ -1,7 +1,7 @@
 // Package conformance sends the same requests to Apache Kafka and to Chronik, and compares the
 // responses field by field.
 //
-// Kafka's responses are recorded in testdata, so that go test needs only Chronik. "make conformance"
+// Kafka's responses are recorded in testdata, so that go test needs only Chronik. "make suite NAME=conformance"
 // records them again from three KRaft brokers, and needs Java and Maven. allowed.go lists the
 // differences that are intended, with their reasons. Everything else must be equal.
 //

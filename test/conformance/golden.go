@@ -81,7 +81,7 @@ func save(name string, answers map[string]tree) error {
 func load(name string) (map[string]tree, error) {
 	b, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s does not exist: make conformance records Kafka's answers", name)
+		return nil, fmt.Errorf("%s does not exist: make suite NAME=conformance records Kafka's answers", name)
 	}
 	if err != nil {
 		return nil, err

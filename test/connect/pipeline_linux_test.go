@@ -23,7 +23,7 @@ const allOrders = "SELECT to_jsonb(orders) || jsonb_build_object('rate', trim_sc
 func TestCopiesEqualTheSourceAfterKills(t *testing.T) {
 	tools := os.Getenv("CHRONIK_CONNECT")
 	if tools == "" {
-		t.Skip("make connect runs this test")
+		t.Skip("make suite NAME=connect runs this test")
 	}
 	p := startPipeline(t, tools)
 	p.awaitCopies(t)

@@ -1,4 +1,4 @@
-// Package console drives the console of real nodes with a real browser. make console runs it.
+// Package console drives the console of real nodes with a real browser. make suite NAME=console runs it.
 package console
 
 import (

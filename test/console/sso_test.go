@@ -214,7 +214,7 @@ func (c *company) checkSecrecy() {
 
 func TestSingleSignOn(t *testing.T) {
 	if os.Getenv("CHRONIK_SSO") == "" {
-		t.Skip("make sso runs it")
+		t.Skip("make suite NAME=sso runs it")
 	}
 	t.Run("Keycloak", func(t *testing.T) { testSingleSignOn(t, sso.NewKeycloak(t)) })
 	t.Run("oidc-provider", func(t *testing.T) { testSingleSignOn(t, sso.NewOIDCProvider(t)) })

@@ -3,7 +3,7 @@
 # network, mounts and processes, which end with the script. Arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-[ "$(id -u)" = 0 ] || { echo "make containers needs root" >&2; exit 2; }
+[ "$(id -u)" = 0 ] || { echo "make suite NAME=containers needs root" >&2; exit 2; }
 
 packages=(podman crun netavark aardvark-dns iptables iproute2 catatonit docker-compose curl)
 if ! dpkg -s "${packages[@]}" >/dev/null 2>&1; then

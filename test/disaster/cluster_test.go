@@ -21,7 +21,7 @@ var serverBinary string
 
 func TestMain(m *testing.M) {
 	if os.Getenv("CHRONIK_SURVIVE") == "" {
-		fmt.Println("skipped: make disaster-recovery runs these tests")
+		fmt.Println("skipped: make suite NAME=survive runs these tests")
 		return
 	}
 	os.Exit(harness.RunTests(m, func(bin string) { serverBinary = bin }, "chronik"))

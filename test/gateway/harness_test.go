@@ -1,6 +1,6 @@
 // Package gateway tests --http-addr as its clients see it. The short tests run nodes in this process, and
-// check every response against the node's OpenAPI description. The long ones kill real nodes. "make http"
-// adds third-party clients, and "make bench-http" measures. The browser's test is in test/console.
+// check every response against the node's OpenAPI description. The long ones kill real nodes. "make suite NAME=http"
+// adds third-party clients, and "make suite NAME=bench-http" measures. The browser's test is in test/console.
 package gateway
 
 import (

@@ -1,12 +1,12 @@
 // Command kafka-tests runs Apache Kafka's own integration tests against Chronik, from the jars that Kafka publishes.
 //
-//	make kafka-tests                         all tests
-//	make kafka-tests ONLY=TopicCommandTest   the tests whose CLASS.METHOD matches a regular expression
-//	make kafka-tests SERVER=kafka            against Kafka's brokers, which checks the adapter
-//	make kafka-tests SERVER=PATH             against another chronik-server
-//	make kafka-tests LANES=2                 this many tests at the same time
-//	make kafka-tests RESULTS=DIR             continue in the directory of an earlier run
-//	make kafka-tests SOFT=1                  continue after a failed assertEquals, and list all in mismatches.txt
+//	make suite NAME=kafka-tests                         all tests
+//	make suite NAME=kafka-tests ONLY=TopicCommandTest   the tests whose CLASS.METHOD matches a regular expression
+//	make suite NAME=kafka-tests SERVER=kafka            against Kafka's brokers, which checks the adapter
+//	make suite NAME=kafka-tests SERVER=PATH             against another chronik-server
+//	make suite NAME=kafka-tests LANES=2                 this many tests at the same time
+//	make suite NAME=kafka-tests RESULTS=DIR             continue in the directory of an earlier run
+//	make suite NAME=kafka-tests SOFT=1                  continue after a failed assertEquals, and list all in mismatches.txt
 //
 // classes.txt lists the classes, and says which are left out. expected.txt lists each test that does not pass, with its
 // reason. The run fails if any result differs from that file, if a listed test does not exist, or if the adapter has an

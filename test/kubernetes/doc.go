@@ -2,5 +2,5 @@
 // Where docs/kubernetes.md has commands or values, the tests take them from there. Each test has a
 // namespace of its own, which enforces the restricted Pod Security Standard.
 //
-// "make kubernetes" runs them. "bash test/kubernetes/run.sh up" starts the control plane alone.
+// "make suite NAME=kubernetes" runs them. "bash test/kubernetes/run.sh up" starts the control plane alone.
 package kubernetes

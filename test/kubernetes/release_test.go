@@ -35,7 +35,7 @@ type release struct {
 
 func newRelease(t *testing.T) *release {
 	if os.Getenv("PLANE_DIR") == "" {
-		t.Skip("make kubernetes runs this test")
+		t.Skip("make suite NAME=kubernetes runs this test")
 	}
 	t.Parallel()
 	chart, err := filepath.Abs("../../deploy/helm/chronik")

@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 go=${GO:-go}
-earlier=$(sed -n 's/^PREVIOUS_RELEASE = //p' ../../Makefile)
+earlier=$(sed 1q ../releases.txt)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/chronik
 tools=$cache/kubernetes-1.34
 export CGO_ENABLED=0 PATH=$tools/bin:$PATH

@@ -1,4 +1,4 @@
-// Command longtests prints the arguments with which "make long" calls go test: a -run flag, and
+// Command longtests prints the arguments with which "make suite NAME=long" calls go test: a -run flag, and
 // packages. They select the tests that do more with CHRONIK_LONG=1 than in a plain "go test", which
 // are those that use long.Test, long.TestOrRace or long.Or, directly or through their package's
 // test files. Run it in the module's root.

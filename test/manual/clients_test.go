@@ -45,12 +45,12 @@ func TestGoClient(t *testing.T) {
 	open(t).exchange(t, "Go")
 }
 
-// openWith returns a terminal that has a tool of install.sh. It skips the test unless make manual
+// openWith returns a terminal that has a tool of install.sh. It skips the test unless make suite NAME=manual
 // runs it, which selects the tests whose names begin with TestInstalled.
 func openWith(t *testing.T, tool string) *terminal {
 	t.Helper()
 	if os.Getenv("CHRONIK_MANUAL") == "" {
-		t.Skip("it needs more than Go: make manual runs it")
+		t.Skip("it needs more than Go: make suite NAME=manual runs it")
 	}
 	t.Parallel()
 	cache, err := os.UserCacheDir()

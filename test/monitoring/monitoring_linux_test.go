@@ -50,7 +50,7 @@ type run struct {
 // and no others, and end with it.
 func TestAlertsFireForTheirFaults(t *testing.T) {
 	if os.Getenv("CHRONIK_MONITORING") == "" {
-		t.Skip("make monitoring runs this: it needs prometheus and promtool")
+		t.Skip("make suite NAME=monitoring runs this: it needs prometheus and promtool")
 	}
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
 		cmd := exec.Command("promtool", args...)

@@ -20,7 +20,7 @@
 // The keys are:
 //
 //	title     the bug's effect
-//	area      the part of the system, by which make mutants LIST=1 sorts
+//	area      the part of the system, by which make suite NAME=mutants LIST=1 sorts
 //	sample    yes for the few mutants that CI applies at every change
 //	catch     a package, the tests in it that must fail, and the environment that they need
 //	file, in  where the lines that follow are

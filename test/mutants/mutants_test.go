@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Every mutant must fit the code, leave Go that parses, and name tests that exist. "make mutants"
+// Every mutant must fit the code, leave Go that parses, and name tests that exist. "make suite NAME=mutants"
 // checks that it compiles and is caught.
 func TestEveryMutantApplies(t *testing.T) {
 	root, err := Root()

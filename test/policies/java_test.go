@@ -35,10 +35,10 @@ func TestJavaUnderTheManualsExample(t *testing.T) {
 	c.checkCompliance()
 }
 
-// jars returns the class path of the dependencies of a POM. Without make policies, it skips the test.
+// jars returns the class path of the dependencies of a POM. Without make suite NAME=policies, it skips the test.
 func jars(t *testing.T, pom string) string {
 	if os.Getenv("CHRONIK_POLICIES_JAVA") == "" {
-		t.Skip("make policies runs this test, which needs Java and Maven")
+		t.Skip("make suite NAME=policies runs this test, which needs Java and Maven")
 	}
 
 	pom = docpage.Path(t, pom)

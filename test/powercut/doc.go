@@ -1,4 +1,4 @@
-// Package powercut cuts the power of real servers on the kernel's ext4 and XFS (make
+// Package powercut cuts the power of real servers on the kernel's ext4 and XFS (the suite
 // powercuts-real). It needs Linux, root and loop devices.
 //
 // Each node has its own file system in an image file. A power cut shuts that file system down
@@ -10,5 +10,5 @@
 // that a cut discards unsynced data, and that the oracle notices it.
 //
 // A write that has reached the loop device is never lost or torn. The simulator covers a disk's own
-// cache (make powercuts).
+// cache (make suite NAME=powercuts).
 package powercut

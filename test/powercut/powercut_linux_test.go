@@ -19,7 +19,7 @@ var (
 
 func onEachFileSystem(t *testing.T, test func(t *testing.T, fileSystem string)) {
 	if *rounds <= 0 {
-		t.Skip("make powercuts-real runs this")
+		t.Skip("make suite NAME=powercuts-real runs this")
 	}
 	for _, fileSystem := range []string{"ext4", "xfs"} {
 		t.Run(fileSystem, func(t *testing.T) { test(t, fileSystem) })

@@ -1,5 +1,5 @@
 // Package remote measures remote replication on real processes: three nodes in three racks, and an S3 server behind
-// proxies that add S3's latency. Its bounds hold only on an otherwise idle machine. make remote-replication runs it.
+// proxies that add S3's latency. Its bounds hold only on an otherwise idle machine. make suite NAME=remote runs it.
 package remote
 
 import (

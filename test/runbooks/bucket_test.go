@@ -23,7 +23,7 @@ import (
 )
 
 // buckets returns the manual's URLs, each followed by the one that takes its place: on the server
-// of make tiered or make emulators, or else in a directory.
+// of make suite NAME=tiered or make suite NAME=emulators, or else in a directory.
 func buckets(t *testing.T) []string {
 	prod, rehearsal := "file://"+t.TempDir(), "file://"+t.TempDir()
 	use := func(scheme string, start func(testing.TB) (endpoint, keys string), more string) {

@@ -26,7 +26,7 @@ const quickJava = "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1"
 
 func TestAMoveFromApacheKafka(t *testing.T) {
 	if os.Getenv("CHRONIK_LINKS") == "" {
-		t.Skip("make links runs this")
+		t.Skip("make suite NAME=links runs this")
 	}
 	jars, err1 := harness.Jars(t.Context(), "kafka-streams", "4.4.0")
 	program, err2 := filepath.Abs("testdata/Count.java")

@@ -1,5 +1,5 @@
-// Package sim runs the first seeds of the simulator in internal/sim. The commands chronik sim, make
-// sim and make soak run many more.
+// Package sim runs the first seeds of the simulator in internal/sim. The command chronik sim and
+// the suites sim and soak run many more.
 package sim
 
 import (
@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// firstBrief is how many of the allBrief brief clusters a plain go test runs. make long runs the others.
+// firstBrief is how many of the allBrief brief clusters a plain go test runs. make suite NAME=long runs the others.
 const firstBrief, allBrief = 8, 100
 
 // TestSimulation runs clusters under faults, and compares what clients were told with what the
@@ -170,7 +170,7 @@ func TestWorkerThatDiesIsAViolation(t *testing.T) {
 	}
 }
 
-// TestPowerCuts lets the power of whole clusters fail a hundred times for each seed. make powercuts
+// TestPowerCuts lets the power of whole clusters fail a hundred times for each seed. make suite NAME=powercuts
 // does so as often as it is told.
 func TestPowerCuts(t *testing.T) {
 	long.Test(t)

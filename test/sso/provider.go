@@ -1,4 +1,4 @@
-// Package sso runs the identity providers for "make sso". The test itself is TestSingleSignOn in test/console, which has
+// Package sso runs the identity providers for "make suite NAME=sso". The test itself is TestSingleSignOn in test/console, which has
 // the browser.
 package sso
 

@@ -1,5 +1,5 @@
 // Package tables checks that Iceberg's Java library, pyiceberg and DuckDB read every value that `chronik table write`
-// has written, and that Spark maintains the tables beside it. `make tables` installs them. This file starts the servers,
+// has written, and that Spark maintains the tables beside it. `make suite NAME=tables` installs them. This file starts the servers,
 // and the cases are in test_tables.py and test_spark.py.
 package tables
 
@@ -19,7 +19,7 @@ import (
 func TestOtherEnginesReadEveryValue(t *testing.T) {
 	tools := os.Getenv("CHRONIK_TABLES")
 	if tools == "" {
-		t.Skip("make tables runs this: it needs CHRONIK_TABLES")
+		t.Skip("make suite NAME=tables runs this: it needs CHRONIK_TABLES")
 	}
 
 	// Spark 4.1 cannot run on Java 25, which refuses its Hadoop's call of Subject.getSubject.

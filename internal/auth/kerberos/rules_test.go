@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Each line of the file has rules, a principal, and the name that Kafka gives it, or REJECTED. make kerberos verifies the
+// Each line of the file has rules, a principal, and the name that Kafka gives it, or REJECTED. make suite NAME=kerberos verifies the
 // file with Kafka's own class.
 func TestRulesGiveTheNamesThatKafkaGives(t *testing.T) {
 	table, err := os.ReadFile("testdata/rules.tsv")

@@ -1,5 +1,5 @@
 // Package long separates quick tests from slow ones. A plain "go test ./..." skips the slow ones.
-// With CHRONIK_LONG=1 they run too, and others run more iterations. "make long" runs only these two
+// With CHRONIK_LONG=1 they run too, and others run more iterations. "make suite NAME=long" runs only these two
 // kinds, which test/longtests finds by their use of this package.
 package long
 
@@ -16,7 +16,7 @@ var all = os.Getenv("CHRONIK_LONG") != ""
 func Test(t testing.TB) {
 	t.Helper()
 	if !all && flag.Lookup("test.run").Value.String() == "" {
-		t.Skip("it takes long: make long runs it, and so does -run")
+		t.Skip("it takes long: make suite NAME=long runs it, and so does -run")
 	}
 }
 

@@ -69,7 +69,7 @@ type process struct {
 func run(t *testing.T, bin string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, cmd: exec.Command(bin, args...), done: make(chan struct{})}
-	// A server warns of variables that are no settings, as the one of "make long" is.
+	// A server warns of variables that are no settings, as the one of "make suite NAME=long" is.
 	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CHRONIK_LONG=") })
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -46,7 +46,7 @@ var (
 	padding = regexp.MustCompile(` +`)
 )
 
-// TestOutputIsKafkas compares our tools on Chronik with a recording of Kafka's tools on Kafka, which make kafka-tools renews.
+// TestOutputIsKafkas compares our tools on Chronik with a recording of Kafka's tools on Kafka, which make suite NAME=kafka-tools renews.
 //
 // The directive "run" takes a command line, followed by the lines of its standard input. With "sorted" the order of the output
 // does not count, and with "unpadded" the width of columns does not. Of a failure, only the exit code counts. The directive "join"
@@ -60,7 +60,7 @@ func TestOutputIsKafkas(t *testing.T) {
 			run = Main
 			addr = startNode(t)
 		} else if addr == "" {
-			t.Fatal("record with make kafka-tools")
+			t.Fatal("record with make suite NAME=kafka-tools")
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			line, input, _ := strings.Cut(d.Input, "\n")

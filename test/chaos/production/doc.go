@@ -1,5 +1,5 @@
 // Package production is the chaos suite's production profile. It runs a cluster as docs/production.md describes it, and
-// takes it through an operator's routine tasks and ordinary faults. "make chaos-production" runs it, as root on Linux.
+// takes it through an operator's routine tasks and ordinary faults. "make suite NAME=production" runs it, as root on Linux.
 //
 // Nine servers in three racks have TLS, SASL, ACLs, memory limits, throttled volumes, tiered storage and scheduled
 // backups. Applications with the Java client, librdkafka and franz-go each produce, consume in a group, run transactions

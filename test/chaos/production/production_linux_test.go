@@ -115,7 +115,7 @@ func TestProduction(t *testing.T) {
 // newProfile builds both releases, and starts the cluster on the previous one.
 func newProfile(t *testing.T) *profile {
 	if os.Getenv(envFrom) == "" {
-		t.Skip("make chaos-production runs this")
+		t.Skip("make suite NAME=production runs this")
 	}
 	harness.Check(t, volume.Check())
 

@@ -35,7 +35,7 @@ func main() {
 	e := env{bootstrap: os.Getenv("BOOTSTRAP"), prefix: os.Getenv("PREFIX"), control: os.Getenv("CONTROL")}
 	var err error
 	if e.lines, err = strconv.Atoi(os.Getenv("LINES")); err != nil {
-		log.Fatal("BOOTSTRAP, PREFIX, CONTROL and LINES must be set: `make clients` does it")
+		log.Fatal("BOOTSTRAP, PREFIX, CONTROL and LINES must be set: `make suite NAME=clients` does it")
 	}
 	version := e.version()
 	type namedCase struct {

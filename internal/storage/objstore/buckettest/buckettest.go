@@ -96,7 +96,7 @@ func withBucket(t testing.TB) string {
 func serve(t testing.TB, variable string, env []string, args ...string) *url.URL {
 	t.Helper()
 	if os.Getenv(variable) == "" {
-		t.Skip("make tiered or make emulators runs this: it needs " + variable)
+		t.Skip("make suite NAME=tiered or make suite NAME=emulators runs this: it needs " + variable)
 	}
 	ports, err := freeport.Ports(1)
 	if err != nil {

@@ -135,7 +135,7 @@ func Main(client, module, more string, open func(Env) (Driver, error)) {
 	e.Login = login()
 	var err error
 	if e.Lines, err = strconv.Atoi(os.Getenv("LINES")); err != nil || e.Prefix == "" || e.Control == "" {
-		log.Fatal("BOOTSTRAP, PREFIX, CONTROL and LINES must be set: `make clients` does it")
+		log.Fatal("BOOTSTRAP, PREFIX, CONTROL and LINES must be set: `make suite NAME=clients` does it")
 	}
 	d, err := open(e)
 	if err != nil {

@@ -41,7 +41,7 @@ class Program {
     static String variable(String name) {
         String v = System.getenv(name);
         if (v == null || v.isEmpty()) {
-            System.err.println(name + " is not set: `make clients` does it");
+            System.err.println(name + " is not set: `make suite NAME=clients` does it");
             System.exit(2);
         }
         return v;

@@ -113,7 +113,7 @@ pub fn ask(control: &str, what: &str) -> Done<()> {
 
 /// The value of a variable that the runner sets.
 pub fn given(name: &str) -> String {
-    env::var(name).unwrap_or_else(|_| panic!("{name} must be set: `make clients` does it"))
+    env::var(name).unwrap_or_else(|_| panic!("{name} must be set: `make suite NAME=clients` does it"))
 }
 
 fn main() {
