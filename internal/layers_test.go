@@ -108,6 +108,7 @@ var folders = []folder{
 		"controller":              {"adminapi", "controller/controllerpb", "gossip", "metadata", "placement", "policy", "quorum"},
 		"controller/bootstrap":    {"controller", "metadata"},
 		"balancer":                {"controller", "gossip", "health", "metadata", "placement"},
+		"expiry":                  {"adminapi", "metadata"},
 		"health":                  nil,
 		"quorum":                  {"metadata"},
 		"timesync":                nil,

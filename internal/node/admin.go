@@ -130,6 +130,9 @@ type identities struct{ n *Node }
 
 // ByCertificate implements httpserver.Identities.
 func (i identities) ByCertificate(shown *x509.Certificate) (auth.Principal, error) {
+	if !i.n.certs.caughtUp.Load() { // The certificate may have been revoked while the node was down.
+		return "", httpserver.ErrNotReady
+	}
 	name, err := i.n.certs.clientName(shown)
 	return auth.User(name), err
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -23,6 +24,9 @@ type certificates struct {
 	stores map[string]*certs.Store // by directory
 	rules  certs.Rules
 	peers  *transport.Security // nil if the connections between nodes are in plaintext
+	// revoked has the cluster's revocations. caughtUp is set once those include all from before the node's start.
+	revoked  revocations
+	caughtUp atomic.Bool
 }
 
 // certificateUses returns the node's certificate directories, each with the purposes for which the node needs it.
@@ -117,6 +121,7 @@ func (n *Node) openCertificates() error {
 			func() float64 { return float64(s.Current().Chain.At.Unix()) })
 		s.OnChange(func() {
 			n.audit.Changed("the node's certificates were changed", "dir", dir, "expires", s.Current().Expires)
+			n.warnOfAddresses()
 			select {
 			case <-n.ready: // the list of revoked certificates may have changed
 				n.kafka.server.CheckCertificates()
@@ -138,16 +143,33 @@ func (n *Node) ReloadCertificates() {
 	}
 }
 
-// warnOfAddresses warns of hosts that the certificates do not name: clients would refuse them.
-func (n *Node) warnOfAddresses() {
+// unnamedHosts returns the listeners whose certificates lack their advertised hosts.
+func (n *Node) unnamedHosts() (listeners []config.Listener) {
 	for _, l := range n.cfg.Listeners() {
-		if !l.Protocol.TLS() {
-			continue
+		s := n.certs.stores[l.CertsDir]
+		if l.Protocol.TLS() && s != nil && s.Current().Leaf().VerifyHostname(l.Host) != nil {
+			listeners = append(listeners, l)
 		}
-		if err := n.certs.stores[l.CertsDir].Current().Leaf().VerifyHostname(l.Host); err != nil {
-			n.log.Warn("clients will reject the certificate, because it does not match the advertised host name",
-				"listener", l.Name, "host", l.Host, "dir", l.CertsDir, "error", err)
-		}
+	}
+	return listeners
+}
+
+// inspectHosts returns an error for each of unnamedHosts. A start only warns of them, because clients can turn hostname
+// verification off, and a node that has served such clients must start again.
+func (n *Node) inspectHosts() error {
+	var errs []error
+	for _, l := range n.unnamedHosts() {
+		errs = append(errs, fmt.Errorf("the certificate in %s lacks the advertised host %s of the listener %s, so clients will reject it: "+
+			"issue one with that host (chronik cert node ID HOST), or advertise a host that it has", l.CertsDir, l.Host, l.Name))
+	}
+	return errors.Join(errs...)
+}
+
+// warnOfAddresses warns of unnamedHosts.
+func (n *Node) warnOfAddresses() {
+	for _, l := range n.unnamedHosts() {
+		n.log.Warn("clients will reject the certificate, because it does not match the advertised host name",
+			"listener", l.Name, "host", l.Host, "dir", l.CertsDir)
 	}
 }
 
@@ -157,7 +179,13 @@ func (n *Node) securePeers(s *certs.Store) {
 	optional := n.cfg.PeerSecurity() == config.PeerTLSOptional
 	n.certs.peers = &transport.Security{
 		Server: s.PeerServer(names, optional), Client: s.PeerClient(names, optional), Optional: optional,
-		Node: func(cs tls.ConnectionState) (int32, error) { return s.Peer(names, cs) },
+		Node: func(cs tls.ConnectionState) (int32, error) {
+			id, err := s.Peer(names, cs)
+			if err != nil {
+				return 0, err
+			}
+			return id, n.certs.revoked.check(cs.PeerCertificates[0])
+		},
 		Refused: func(remote net.Addr, accepted bool, why error) {
 			if accepted {
 				n.log.Debug("accepted a peer without a valid certificate (--peer-tls=optional)", "remote", remote, "reason", why)
@@ -225,6 +253,9 @@ func (n *Node) servesNobody() error {
 
 // clientName returns the name of a client with a certificate.
 func (c *certificates) clientName(shown *x509.Certificate) (string, error) {
+	if err := c.revoked.check(shown); err != nil {
+		return "", err
+	}
 	for _, s := range c.stores {
 		if err := s.Revoked(shown); err != nil {
 			return "", err

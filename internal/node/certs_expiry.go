@@ -3,6 +3,7 @@ package node
 import (
 	"maps"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/base/inputs"
+	"github.com/chronik-go/chronik/internal/cluster/expiry"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/link/dial"
 )
@@ -87,4 +89,45 @@ func (e *fileExpiries) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(fileExpiryDesc, prometheus.GaugeValue, float64(first.At.Unix()), label)
 		}
 	}
+}
+
+// certificateTimes returns the function for expiry.Config.Own.
+func (n *Node) certificateTimes() func() expiry.Times {
+	stores := map[string]*certs.Store{}
+	if s := n.certs.stores[n.cfg.CertsDir]; s != nil {
+		stores[expiry.OtherPorts] = s
+	}
+	for _, l := range n.cfg.Listeners() {
+		if l.Protocol.TLS() {
+			stores[l.Name] = n.certs.stores[l.CertsDir]
+		}
+	}
+
+	return func() expiry.Times {
+		times := expiry.Times{}
+		for listener, s := range stores {
+			times[listener] = s.Current().Chain.At
+		}
+		return times
+	}
+}
+
+// openExpiry creates the monitor for the certificates of all nodes. It stays idle without CoreConfig.CertificateTimes.
+func (c *Core) openExpiry() {
+	c.expiry = expiry.New(expiry.Config{
+		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Peers: c.env.Peers, Metadata: c.metadata,
+		Own: c.env.CertificateTimes, OnAvoided: c.balancer.ExpiredCertificate,
+	})
+}
+
+func (c *Core) registerExpiry(reg prometheus.Registerer) {
+	expired := &labelled{collect: func(emit func([]string, ...float64)) {
+		for _, e := range c.expiry.Expired() {
+			emit([]string{strconv.Itoa(int(e.Node)), e.Listener}, 1)
+		}
+	}}
+	expired.add(prometheus.GaugeValue, "certificate_expired",
+		"1 for each node of the cluster whose certificate has expired. The listener is empty for the peer and HTTP ports.",
+		"expired_node", "listener")
+	reg.MustRegister(expired)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
@@ -22,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/balancer"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/expiry"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -89,6 +91,11 @@ type CoreConfig struct {
 	Kerberos *kerberos.Acceptor
 	// SigningKeys describes the node's keys of each token issuer. It may be nil.
 	SigningKeys func() []adminapi.SigningKeys
+	// CertificateTimes is expiry.Config.Own, RevokedNodes is controller.Config.RevokedNodes, and Revocations is
+	// broker.Config.Revocations. The simulator has no certificates, and leaves them nil.
+	CertificateTimes func() expiry.Times
+	RevokedNodes     func(certs.RevocationList) []int32
+	Revocations      broker.Revocations
 	// Fail stops the node. It must not block, and must not be nil.
 	Fail func(error)
 	// Stage is called during the start with a description of each wait.
@@ -194,6 +201,7 @@ type Core struct {
 	balancer     *balancer.Balancer
 	timesync     *timesync.Monitor
 	health       *health.Monitor
+	expiry       *expiry.Monitor
 	leaderCalls  *health.Calls // carries clients' requests to the leaders on other nodes
 	scrubber     *scrub.Scrubber
 	cleaner      *cleaner.Cleaner
@@ -247,6 +255,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		return nil, err
 	}
 	c.openBalancer()
+	c.openExpiry()
 	c.space = diskspace.New(diskspace.Config{
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
 		Topics:   filepath.Join(c.cfg.DataDir, topicsName),
@@ -300,6 +309,9 @@ func (c *Core) Start() {
 	c.tasks.Go(func() { c.health.Run(c.ctx) })
 	c.tasks.Go(func() { c.leaderCalls.Run(c.ctx) })
 	c.tasks.Go(func() { c.timesync.Run(c.ctx) })
+	if c.env.CertificateTimes != nil {
+		c.tasks.Go(func() { c.expiry.Run(c.ctx) })
+	}
 	c.tasks.Go(func() { c.space.Watch(c.ctx, c.reconciler.DiskWritable) })
 	c.tasks.Go(func() { c.coordinator.Run(c.ctx) })
 	c.tasks.Go(func() { c.transactions.Run(c.ctx) })

@@ -49,9 +49,9 @@ func (n *Node) readInputs() error {
 	return nil
 }
 
-// Check finds the settings with which Open or the start after it would fail, and changes nothing. cfg need not
-// be valid. doubts are warnings about failures that depend on the machine, on the user or on the cluster's
-// state, so that a server elsewhere may start all the same.
+// Check finds the settings with which Open or the start after it would fail, or clients would reject the node's certificate.
+// It changes nothing, and cfg need not be valid. doubts are warnings about failures that depend on the machine, on the
+// user or on the cluster's state, so that a server elsewhere may start all the same.
 func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubts []string) {
 	n := &Node{cfg: cfg, log: log, fs: vfs.OS{}, clock: clock.System{}}
 	found := func(flag string, err error, certain bool) {
@@ -81,6 +81,7 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	id, err := n.inspectDir()
 	found("", err, false)
 	found("certs-dir", n.checkOwnCertificate(id), true)
+	found("certs-dir", n.inspectHosts(), true)
 	err = n.inspectAuditLog()
 	found("", err, !errors.Is(err, fs.ErrPermission))
 	found("", n.inspectFirstUsers(), n.bootstrapsAlone())

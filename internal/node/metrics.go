@@ -82,6 +82,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerRemote(reg)
 	c.registerLinks(reg)
 	c.registerPolicies(reg)
+	c.registerExpiry(reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

@@ -46,6 +46,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/loglines"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/base/waits"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/config"
@@ -165,6 +166,7 @@ func Open(o Options) (*Node, error) {
 	n.waits = waits.NewMonitor(clock.System{})
 	n.io.ColdReadWaits = n.waits.Queue(waits.DiskReads)
 	n.consoleData.of = n
+	n.certs.revoked = revocations{n}
 	n.singleSignOn.node = n
 	n.initialUsers = o.InitialUsers
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
@@ -424,7 +426,10 @@ func (n *Node) run() error {
 		Callers:    n.peers.callers.all,
 		Invite:     n.peers.invite,
 		CheckFence: n.peers.checkFenceBeforeRecovery,
-		Registered: func() { n.kafka.server.Accept() }, // accept clients on the ports that serve bound early
+		Registered: func() {
+			n.certs.caughtUp.Store(true)
+			n.kafka.server.Accept() // accept clients on the ports that serve bound early
+		},
 	}
 	if n.tokens != nil {
 		core.Tokens = n.tokens.Check
@@ -432,7 +437,10 @@ func (n *Node) run() error {
 	}
 	core.Kerberos = n.kerberos
 	core.Usage = n.usage
-	core.Notes = n.auditFile.notes
+	core.Notes = func() []adminapi.Note { return append(n.auditFile.notes(), n.certs.revoked.notes()...) }
+	core.CertificateTimes = n.certificateTimes()
+	core.RevokedNodes = n.certs.revoked.nodesOn
+	core.Revocations = n.certs.revoked
 	core.Diagnostics = n.diagnosticsEndpoint().Call
 	core.RealThreads = true
 	c, err := OpenCore(n.ctx, core)
@@ -450,6 +458,7 @@ func (n *Node) run() error {
 	if err := n.openKafka(c); err != nil {
 		return err
 	}
+	n.wg.Go(func() { n.certs.revoked.enforce(c) })
 	n.wal.Start()
 	checked := c.metadata.Image()
 	if err := n.peers.checkFence(checked); err != nil {

@@ -33,6 +33,7 @@ func (n *Node) acceptCalls(c *Core) {
 	})
 	c.calls.Handle(rpc.MethodRefreshLogin, n.handleRefresh)
 	n.diagnosticsEndpoint().Register(c.calls)
+	c.expiry.Register(c.calls)
 	n.core.Store(c)
 }
 

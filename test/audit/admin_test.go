@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth/audit"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -51,6 +53,14 @@ func (c *cluster) sendAdminCommands(m *member) {
 	})
 	c.expect(tagName(adminapi.PoliciesTag), audit.PolicyDeleted, "prefix=shop.", func() error {
 		return c.command(m, adminapi.PoliciesTag, adminapi.PolicyCommand{Policy: shop, Delete: true})
+	})
+
+	bob := certs.Revocation{Subject: "CN=bob", IssuedBefore: time.Unix(1e9, 0)}
+	c.expect(tagName(adminapi.RevocationsTag), audit.CertificatesRevoked, "subject=CN=bob", func() error {
+		return c.command(m, adminapi.RevocationsTag, adminapi.RevocationCommand{Revocation: bob})
+	})
+	c.expect(tagName(adminapi.RevocationsTag), audit.RevocationUndone, "issued_before=2001-09-09T01:46:40Z", func() error {
+		return c.command(m, adminapi.RevocationsTag, adminapi.RevocationCommand{Revocation: bob, Undo: true})
 	})
 
 	source := nodetest.Start(c.t, 1, nil)[0]

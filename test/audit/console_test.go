@@ -98,6 +98,8 @@ func (c *cluster) useAccessPages(m *member) {
 	c.confirm(m, "/quota/change", "user=cy&produce=1MiB", audit.QuotasChanged, "")
 	c.confirm(m, "/policy/change", "prefix=shop.&owner=cy", audit.PolicySet, "prefix=shop.")
 	c.confirm(m, "/policy/delete", "prefix=shop.", audit.PolicyDeleted, "prefix=shop.")
+	c.confirm(m, "/revocations/add", "subject=cy&issued-before=2020-01-01", audit.CertificatesRevoked, "subject=CN=cy")
+	c.confirm(m, "/revocations/undo", "subject=cy", audit.RevocationUndone, "subject=CN=cy")
 	c.confirm(m, "/user/delete", "user=cy", audit.CredentialChanged, "user=cy mechanism=2 deleted=true")
 	c.confirm(m, "/access/mode", "mode=trial", audit.ConfigChanged, "config=authorizer.mode new=trial")
 }

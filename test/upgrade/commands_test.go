@@ -172,6 +172,9 @@ var needExecute = []string{
 
 // upgradeScript takes that step for one command.
 func upgradeScript(args []string) []string {
+	if len(args) > 2 && args[0]+" "+args[1] == "cert revoke" { // The script copies the file, as it must for nodes of 0.8.0.
+		return append(slices.Clone(args), "--offline")
+	}
 	if len(args) < 2 || !slices.Contains(needExecute, args[0]+" "+args[1]) {
 		return args
 	}

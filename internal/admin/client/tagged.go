@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,8 +33,10 @@ func executeTagged[T any](ctx context.Context, s *Cluster, tag uint32, command a
 	return sendTagged[T](ctx, s, kmsg.NewPtrIncrementalAlterConfigsRequest(), tag, command, missing)
 }
 
-// sendTagged is executeTagged with a request that the caller has prepared.
-func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlterConfigsRequest, tag uint32, command any, missing error) (*T, error) {
+// sendTagged is executeTagged with a request that the caller has prepared. It prefers a node that is not in avoid.
+func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlterConfigsRequest, tag uint32, command any, missing error,
+	avoid ...int32,
+) (*T, error) {
 	adminapi.Put(&req.UnknownTags, tag, command)
 	// The client reaches only the brokers in its metadata, which omits degraded nodes.
 	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.Client)
@@ -41,7 +44,8 @@ func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlt
 		return nil, cmp.Or(err, missing)
 	}
 	// The broker is chosen here, because the client would not send a request without resources to any broker.
-	resp, err := req.RequestWith(ctx, s.Client.Broker(int(cluster.Brokers[0].NodeID)))
+	i := slices.IndexFunc(cluster.Brokers, func(b kmsg.MetadataResponseBroker) bool { return !slices.Contains(avoid, b.NodeID) })
+	resp, err := req.RequestWith(ctx, s.Client.Broker(int(cluster.Brokers[max(i, 0)].NodeID)))
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,9 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 	if err := ListNodes(ctx, s, o); err != nil {
 		return nil, err
 	}
-	a := &Audit{Findings: []Finding{}}
+	expiries := &checker{found: []Finding{}}
+	o.checkExpiries(expiries)
+	a := &Audit{Findings: expiries.found}
 	super := map[auth.Principal]bool{}
 	modes := map[string][]int32{}
 	nodes := map[int32]map[string]string{}
@@ -85,6 +87,9 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 	a.SuperUsers = slices.Sorted(maps.Keys(super))
 	a.permissions(modes)
 	if err := a.identities(ctx, s, nodes); err != nil {
+		return nil, err
+	}
+	if err := a.revocations(ctx, s, slices.Sorted(maps.Keys(nodes))); err != nil {
 		return nil, err
 	}
 	if err := a.deadLetters(ctx, s); err != nil {

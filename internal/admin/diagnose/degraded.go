@@ -15,9 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Healthy reports whether a node is up and not degraded. Only healthy nodes are queried directly, because
-// a degraded node that leads nothing is omitted from client metadata.
-func (n *Node) Healthy() bool { return n.Up && n.Degraded == nil }
+// Healthy reports whether a node is up, not degraded, and not avoided for its certificate. Only healthy nodes are
+// queried directly, because any other node that leads nothing is omitted from client metadata.
+func (n *Node) Healthy() bool { return n.Up && n.Degraded == nil && !n.unusable }
 
 // unhealthy returns the nodes that are down or degraded.
 func (o *Overview) unhealthy() []int32 {

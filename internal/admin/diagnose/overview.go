@@ -76,6 +76,9 @@ type Node struct {
 	// but responds to clients (see Status).
 	Degraded *adminapi.Degradation `json:"sick,omitempty"`
 	CutOff   bool                  `json:"cut_off,omitempty"`
+	// CertificateExpired is about any of the node's certificates. unusable says that this client would reject the node for it.
+	CertificateExpired bool `json:"certificate_expired,omitempty"`
+	unusable           bool
 	// DiskSize and DiskFree are in bytes, 0 if unknown.
 	DiskSize int64  `json:"disk_size_bytes"`
 	DiskFree int64  `json:"disk_free_bytes"`
@@ -86,8 +89,8 @@ type Node struct {
 	notes       []adminapi.Note
 }
 
-// State is up, down, cut-off, sick, recovering, draining or empty. An empty node can be stopped and
-// removed.
+// State is up, down, cut-off, sick, recovering, draining, empty or expired. An empty node can be
+// stopped and removed.
 func (n *Node) State() string {
 	switch {
 	case n.CutOff:
@@ -102,6 +105,8 @@ func (n *Node) State() string {
 		return "empty"
 	case n.Draining:
 		return "draining"
+	case n.CertificateExpired:
+		return "expired"
 	}
 	return "up"
 }
@@ -304,6 +309,7 @@ func ListNodes(ctx context.Context, s *client.Cluster, o *Overview) error {
 	}
 	slices.SortFunc(o.nodes, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
 	o.addHealth(resp)
+	o.addExpiries()
 	return nil
 }
 

@@ -156,6 +156,7 @@ func (o *Overview) Report() *Report {
 			o.checkDown(j, c, n)
 		}
 	}
+	o.checkExpiries(j)
 	o.checkDegraded(j)
 	o.checkClocks(j)
 	o.checkSigningKeys(j)

@@ -47,6 +47,10 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		if node >= 0 && n.ID != node && n.Degraded != nil && n.Degraded.ProbationMillis == 0 {
 			return fmt.Sprintf("node %d is degraded", n.ID), nil, nil
 		}
+		// A restarted node could not connect to it again, or it could not take over the clients.
+		if node >= 0 && n.ID != node && n.CertificateExpired {
+			return fmt.Sprintf("the certificate of node %d has expired", n.ID), nil, nil
+		}
 	}
 	switch {
 	case len(leaderless) > 0:

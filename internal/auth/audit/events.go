@@ -51,6 +51,12 @@ const (
 	SchemaSettingChanged Event = "a setting of the schema registry was changed"
 )
 
+// Events of certificates.
+const (
+	CertificatesRevoked Event = "certificates were revoked"
+	RevocationUndone    Event = "a revocation of certificates was undone"
+)
+
 // Events of the cluster.
 const (
 	ConfigChanged      Event = "a config was changed"

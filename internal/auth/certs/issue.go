@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -104,7 +105,7 @@ func (a *Authority) Node(id int32, hosts []string, valid time.Duration) (PEM, er
 	if err != nil {
 		return PEM{}, err
 	}
-	t.URIs = []*url.URL{nodeURI(id)}
+	t.URIs = slices.Insert(t.URIs, 0, nodeURI(id))
 	if a.Cluster != "" {
 		t.URIs = append(t.URIs, clusterURI(a.Cluster))
 	}
@@ -132,10 +133,15 @@ func (a *Authority) Client(name string, valid time.Duration) (PEM, error) {
 // template returns a certificate template that expires no later than the CA's certificate.
 func (a *Authority) template(name string, valid time.Duration) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	t, key, err := template(name, valid)
-	if err == nil && t.NotAfter.After(a.cert.NotAfter) {
+	if err != nil {
+		return nil, nil, err
+	}
+
+	t.URIs = []*url.URL{backdated}
+	if t.NotAfter.After(a.cert.NotAfter) {
 		t.NotAfter = a.cert.NotAfter
 	}
-	return t, key, err
+	return t, key, nil
 }
 
 func template(name string, valid time.Duration) (*x509.Certificate, *ecdsa.PrivateKey, error) {
@@ -195,18 +201,23 @@ func Replace(dir, base string, p PEM, authorities []byte) error {
 		if f.data == nil {
 			continue
 		}
-		next := filepath.Join(dir, f.name+".new")
-		if err := os.Remove(next); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-		if err := create(next, f.data, f.mode); err != nil {
-			return err
-		}
-		if err := os.Rename(next, filepath.Join(dir, f.name)); err != nil {
+		if err := replace(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// replace writes a file atomically.
+func replace(path string, data []byte, mode os.FileMode) error {
+	next := path + ".new"
+	if err := os.Remove(next); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err := create(next, data, mode); err != nil {
+		return err
+	}
+	return os.Rename(next, path)
 }
 
 func create(name string, data []byte, mode os.FileMode) error {

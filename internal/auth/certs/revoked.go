@@ -13,18 +13,27 @@ import (
 	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
-// RevokedFile lists the certificates that are refused although a CA has issued them. It may be missing.
+// RevokedFile lists certificates that a node refuses beside those of the cluster's RevocationList. It may be missing.
 // Each line has a time as in RFC 3339 and, behind a space, a subject as Kafka writes it: certificates
 // of this subject that were issued before that time are refused. So a name can get another certificate,
 // and no list of issued certificates is needed. Lines that begin with # are comments.
 const RevokedFile = "revoked"
 
-// Revocations hold a time for each subject: its certificates issued before that time are refused.
-type Revocations map[string]time.Time
+// fileRevocations hold a time for each subject: its certificates that were valid by that time are refused.
+type fileRevocations map[string]time.Time
+
+// fileOffset is how much earlier the time in a RevokedFile is than Revocation.IssuedBefore. The file has the last start of
+// validity that an Authority has given a revoked certificate.
+const fileOffset = clockSkew + time.Second
+
+// fileLine returns the line of a RevokedFile for a revocation.
+func fileLine(r Revocation) string {
+	return r.IssuedBefore.Add(-fileOffset).UTC().Format(time.RFC3339) + " " + r.Subject + "\n"
+}
 
 // parseRevocations reads the content of a RevokedFile.
-func parseRevocations(text []byte) (Revocations, error) {
-	r, line := Revocations{}, 0
+func parseRevocations(text []byte) (fileRevocations, error) {
+	r, line := fileRevocations{}, 0
 	for l := range strings.Lines(string(text)) {
 		line++
 		if l = strings.TrimSpace(l); l == "" || strings.HasPrefix(l, "#") {
@@ -46,6 +55,21 @@ func parseRevocations(text []byte) (Revocations, error) {
 // name or a subject are refused. Revoke waits for up to a second, because certificate times are in whole seconds, and
 // the next certificate that is issued must not count as revoked.
 func Revoke(dir, name string) error {
+	before := time.Now().Truncate(time.Second).Add(time.Second)
+	var all []Revocation
+	for _, subject := range subjectsOf(name) {
+		all = append(all, Revocation{subject, before})
+	}
+
+	if err := RecordRevocations(dir, all...); err != nil {
+		return err
+	}
+	<-time.After(time.Until(before))
+	return nil
+}
+
+// RecordRevocations adds lines to the RevokedFile of a directory.
+func RecordRevocations(dir string, all ...Revocation) error {
 	path := filepath.Join(dir, RevokedFile)
 	text, err := inputs.ReadSettings(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -58,16 +82,29 @@ func Revoke(dir, name string) error {
 	if len(text) > 0 && text[len(text)-1] != '\n' {
 		line = append(line, '\n')
 	}
-	now := time.Now().Truncate(time.Second)
-	until := now.Add(-clockSkew) // the start of validity of a certificate issued now
-	for _, subject := range subjectsOf(name) {
-		line = fmt.Appendf(line, "%s %s\n", until.UTC().Format(time.RFC3339), subject)
+	for _, r := range all {
+		line = append(line, fileLine(r)...)
 	}
-	if err := appendTo(path, line); err != nil {
+	return appendTo(path, line)
+}
+
+// Unrevoke removes the line of a revocation from the RevokedFile of a directory, if there is one.
+func Unrevoke(dir string, r Revocation) error {
+	path := filepath.Join(dir, RevokedFile)
+	text, err := inputs.ReadSettings(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	<-time.After(time.Until(now.Add(time.Second)))
-	return nil
+
+	lines := slices.Collect(strings.Lines(string(text)))
+	kept := strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == fileLine(r) }), "")
+	if len(kept) == len(text) {
+		return nil
+	}
+	return replace(path, []byte(kept), 0o644)
 }
 
 // subjectsOf returns the subjects that a typed name may stand for. Users see a certificate as the principal
@@ -121,7 +158,7 @@ func appendTo(path string, line []byte) error {
 }
 
 // check returns an error if a certificate is revoked.
-func (r Revocations) check(c *x509.Certificate) error {
+func (r fileRevocations) check(c *x509.Certificate) error {
 	if len(r) == 0 {
 		return nil
 	}
@@ -130,10 +167,19 @@ func (r Revocations) check(c *x509.Certificate) error {
 		return err
 	}
 	if until, ok := r[subject]; ok && !c.NotBefore.After(until) {
-		return fmt.Errorf("the certificate of %s was revoked", subject)
+		return errRevoked(subject)
 	}
 	return nil
 }
 
 // Revoked returns an error if the file of revoked certificates lists the certificate.
 func (s *Store) Revoked(c *x509.Certificate) error { return s.Current().revoked.check(c) }
+
+// FileRevocations returns the content of the file of revoked certificates.
+func (s *Store) FileRevocations() RevocationList {
+	var all []Revocation
+	for subject, until := range s.Current().revoked {
+		all = append(all, Revocation{subject, WithinRange(until.Add(fileOffset))})
+	}
+	return RevocationList{}.With(all...)
+}

@@ -51,7 +51,7 @@ type Pair struct {
 	// Trusted has the TrustExpiry of each CA file, by its path. It must not be changed.
 	Trusted map[string]Expiry
 	now     func() time.Time
-	revoked Revocations
+	revoked fileRevocations
 	// server is the TLS configuration for client connections, by ClientAuth. It is shared by all handshakes, so that
 	// clients can resume their sessions.
 	server [3]*tls.Config

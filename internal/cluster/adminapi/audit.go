@@ -11,6 +11,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		LinksTag:       audit.Logs(audit.LinkCommand),
 		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
 		SkipTag:        audit.Logs(audit.MemberRemoved),
+		RevocationsTag: audit.Logs(audit.CertificatesRevoked, audit.RevocationUndone),
 		UncleanTag:     audit.Logs(audit.UncleanElection),
 
 		ConnectionsTag:    audit.Logs(audit.ClientsDisconnected),

@@ -16,6 +16,10 @@ type Health struct {
 	Racks        *Racks   `json:"racks,omitempty"`
 	// Clocks has the responding node and the peers that it reaches.
 	Clocks []Clock `json:"clocks,omitempty"`
+	// Expired has the expired certificates of all nodes, in order of node.
+	Expired []ExpiredCertificate `json:"expired_certificates,omitempty"`
+	// Unusable lists the nodes that are avoided for such a certificate on the client's own listener.
+	Unusable []int32 `json:"unusable,omitempty"`
 }
 
 // Clock describes the clock of a node's machine.

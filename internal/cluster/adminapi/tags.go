@@ -99,6 +99,10 @@ const (
 	// IncrementalAlterConfigs request it carries a PolicyCommand, and in the response a PolicyResult.
 	PoliciesTag uint32 = 0x63_6854
 
+	// RevocationsTag is empty in a DescribeCluster request, whose response carries Revocations. In an IncrementalAlterConfigs
+	// request it carries a RevocationCommand, and in the response a RevocationResult.
+	RevocationsTag uint32 = 0x63_6858
+
 	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the response.
 	TroublesTag uint32 = 0x63_6874
 

@@ -17,6 +17,7 @@ const (
 	wrongClock
 	avoided
 	migrating
+	expiredCertificate
 )
 
 // reasons is the set of reasons that currently make this node ineligible to lead.
@@ -68,3 +69,6 @@ func (b *Balancer) ImageChanged() {
 // WrongClock makes this node ineligible to lead while its machine's clock is wrong. A leader uploads to object
 // storage, which checks that clock.
 func (b *Balancer) WrongClock(wrong bool) { b.setIneligible(wrongClock, wrong) }
+
+// ExpiredCertificate makes this node ineligible to lead while clients reject its certificate.
+func (b *Balancer) ExpiredCertificate(expired bool) { b.setIneligible(expiredCertificate, expired) }

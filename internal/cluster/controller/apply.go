@@ -89,6 +89,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (rejection, co
 		rejection, corruption = applyChangeLink(b, op.ChangeLink)
 	case *controllerpb.Command_ChangePolicy:
 		corruption = applyChangePolicy(b, op.ChangePolicy)
+	case *controllerpb.Command_ChangeRevocation:
+		corruption = applyChangeRevocation(b, op.ChangeRevocation)
 	case *controllerpb.Command_UseBucket:
 		corruption = applyUseBucket(b, op.UseBucket)
 	case *controllerpb.Command_ChangeQuotas:

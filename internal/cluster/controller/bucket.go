@@ -45,6 +45,7 @@ func restoreMetadata(b *metadata.Builder, backup *metadata.Image) {
 	b.PutACLs(backup.ACLs)
 	b.PutQuotas(backup.Quotas)
 	b.PutPolicies(backup.Policies)
+	b.PutRevocations(backup.Revocations)
 	b.PutBrokerConfigs(allBrokers, backup.BrokerConfigs[allBrokers])
 	for group, configs := range backup.GroupConfigs.All() {
 		b.PutGroupConfigs(group, configs)

@@ -118,6 +118,9 @@ func EncodeImage(img *metadata.Image) ([]byte, error) {
 	if len(img.Links) > 0 {
 		out.Links = encodeJSON(&img.Links)
 	}
+	if len(img.Revocations) > 0 {
+		out.Revocations = encodeJSON(&img.Revocations)
+	}
 
 	if !img.Secured() {
 		return encodeFrame(magicImage, out)
@@ -274,6 +277,9 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		return nil, err
 	}
 	if err := decodeJSON(in.Links, &img.Links); err != nil {
+		return nil, err
+	}
+	if err := decodeJSON(in.Revocations, &img.Revocations); err != nil {
 		return nil, err
 	}
 	if err := policiesFromProto(img, in); err != nil {

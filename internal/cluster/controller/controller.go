@@ -38,6 +38,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -111,6 +112,8 @@ type Config struct {
 	Live func() []int32
 	// Degraded reports whether a node should get new replicas only as a last resort. It may be nil.
 	Degraded func(node int32) bool
+	// RevokedNodes returns the connected nodes whose certificates are on a list, this one included. It may be nil.
+	RevokedNodes func(certs.RevocationList) []int32
 	// Version is the newest version of the protocol between nodes that this node speaks.
 	// PeerVersion returns the one in use with a node, 0 while it is not connected. It may be nil.
 	Version     uint32

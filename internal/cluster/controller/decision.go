@@ -85,7 +85,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 	case *controllerpb.Ask_RegisterNode, *controllerpb.Ask_RemoveNode, *controllerpb.Ask_AbandonDirectory,
 		*controllerpb.Ask_SetVoters, *controllerpb.Ask_RequireVersion, *controllerpb.Ask_ProducerIds,
 		*controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_Recover,
-		*controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink, *controllerpb.Ask_ChangePolicy:
+		*controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink, *controllerpb.Ask_ChangePolicy,
+		*controllerpb.Ask_ChangeRevocation:
 		d.items = 1
 	case *controllerpb.Ask_Barrier:
 		d.items = 0

@@ -136,6 +136,8 @@ func (r *round) command(d *decision, marks itemMarks) *controllerpb.Command {
 		return r.changeQuotas(d, w.ChangeQuotas.Entities, marks)
 	case *controllerpb.Ask_ChangePolicy:
 		return r.changePolicy(d, w.ChangePolicy, marks)
+	case *controllerpb.Ask_ChangeRevocation:
+		return r.changeRevocation(d, w.ChangeRevocation, marks)
 
 	case *controllerpb.Ask_RegisterNode:
 		return d.recordSingle(r.registerNode(d, w.RegisterNode))

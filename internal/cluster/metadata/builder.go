@@ -6,6 +6,7 @@ import (
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/cow"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
@@ -29,6 +30,7 @@ type Builder struct {
 	acls                   *auth.ACLs
 	quotas                 *quota.Set
 	policies               *policy.Set
+	revocations            certs.RevocationList
 	bucket                 Bucket
 	links                  map[string]*Link
 	hasFirstUsers          bool
@@ -55,7 +57,8 @@ func NewBuilder(base *Image) *Builder {
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
 		topics: base.Topics.Edit(), topicsByID: base.TopicsByID.Edit(), groups: base.Groups.Edit(), groupConfigs: base.GroupConfigs.Edit(),
-		dotted: base.dotted.Edit(), schemaFloor: base.SchemaFloor, pendingRecoveries: base.PendingRecoveries,
+		revocations: base.Revocations,
+		dotted:      base.dotted.Edit(), schemaFloor: base.SchemaFloor, pendingRecoveries: base.PendingRecoveries,
 	}
 }
 
@@ -299,7 +302,7 @@ func (b *Builder) Build() *Image {
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,
 		Requests: b.requests, Retired: b.retired, Users: b.users, ACLs: b.acls, Quotas: b.quotas, HasFirstUsers: b.hasFirstUsers,
-		dotted: b.dotted.Map(), loads: b.base.loads,
+		dotted: b.dotted.Map(), loads: b.base.loads, Revocations: b.revocations,
 		Incarnation: b.base.Incarnation, Ancestors: b.base.Ancestors, SchemaFloor: b.schemaFloor, PendingRecoveries: b.pendingRecoveries,
 	}
 	if b.loads != nil {

@@ -22,6 +22,7 @@ import (
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/cow"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
@@ -216,6 +217,8 @@ type Image struct {
 	Quotas *quota.Set
 	// Policies has the topic policies. It is nil if there are none.
 	Policies *policy.Set
+	// Revocations has the revoked certificates.
+	Revocations certs.RevocationList
 	// HasFirstUsers says that the cluster's first administrators were created. They are not created
 	// again, even if they were deleted since.
 	HasFirstUsers bool

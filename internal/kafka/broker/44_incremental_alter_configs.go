@@ -38,6 +38,7 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *request.C
 		b.executeLinkCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}
 	b.executePolicyCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly)
+	b.executeRevocationCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly)
 	b.executePasswordCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly)
 	if err := b.serveConnections(ctx, rc, &req.UnknownTags, &resp.UnknownTags, req.ValidateOnly); err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
 	b.describePolicies(rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeRevocations(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeletions(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeCaller(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.health.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)

@@ -173,12 +173,17 @@ func (az *authorizer) deletesLastSuperUser(rc *request.Context, changes []auth.U
 // mayDiagnose admits only super users, even while ACLs are off, because the log shows what all clients do. In a cluster
 // without super users, the administrators are those who may alter the cluster.
 func (az *authorizer) mayDiagnose(rc *request.Context) error {
+	return az.mayAsSuperUser(rc, auth.Describe, "Only a super user may collect a debug bundle.")
+}
+
+// mayAsSuperUser denies op by a rule unless the client is a super user. A cluster without any asks for Alter instead.
+func (az *authorizer) mayAsSuperUser(rc *request.Context, op auth.Operation, rule string) error {
 	settings := az.guard.Settings(az.env.Cluster.Image())
 	switch {
 	case len(settings.SuperUsers()) == 0:
 		return az.mayCluster(rc, auth.Alter)
 	case !settings.IsSuper(rc.Who.Identity):
-		return az.denyByRule(rc, auth.Describe, "Only a super user may collect a debug bundle.")
+		return az.denyByRule(rc, op, rule)
 	}
 	return nil
 }

@@ -105,6 +105,7 @@ func New(cfg Config) (*Broker, error) {
 		Guard: b.guard, Clock: cfg.Clock, Logger: cfg.Logger, Registerer: cfg.Registerer, Waits: cfg.Waits,
 		Draining: b.draining.ch, AnswerShape: answerShape, RequestTimeout: cfg.RequestTimeout, RealThreads: cfg.RealThreads,
 		AnswerBytes: cfg.AnswerBytes, MaxAnswerBytes: cfg.MaxAnswerBytes, LeaderChangeAge: cfg.LeaderChangeAge, PeerCalls: cfg.PeerCalls,
+		ExpiredCertificates: cfg.ExpiredCertificates,
 	})
 	if err != nil {
 		return nil, err

@@ -88,6 +88,10 @@ type Config struct {
 	Quorum func() Quorum
 	// Clocks describes the clocks of the nodes. It may be nil.
 	Clocks func() []adminapi.Clock
+	// ExpiredCertificates is request.Config.ExpiredCertificates.
+	ExpiredCertificates func() []adminapi.ExpiredCertificate
+	// Revocations may be nil.
+	Revocations Revocations
 	// Diagnostics may be nil.
 	Diagnostics Diagnostics
 	// Undecided lists the metadata changes in this node's log that it does not know to be

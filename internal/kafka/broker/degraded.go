@@ -21,7 +21,8 @@ import (
 // they are steered away from degraded or network-partitioned nodes, whose responses may be slow or
 // stale:
 //
-//   - A degraded node that leads nothing is left out of the list of brokers, as a stopped one is.
+//   - A degraded node that leads nothing is left out of the list of brokers, as a stopped one is. So is a node
+//     that is avoided for an expired certificate (package expiry).
 //   - A node that is network-partitioned lists all brokers, because it can't tell whether they are
 //     down. A client that knew only this node could never leave it.
 //   - A node that is degraded or network-partitioned may not have heard of a leader or a topic. It
@@ -53,7 +54,8 @@ func (cv *clusterView) inBrokerList(rc *request.Context, node int32) bool {
 	if cv.redirectsClient(rc) && (h.CutOff || slices.Contains(h.Healthy, node)) {
 		return true
 	}
-	return request.Healthy(cluster, node) || (cluster.Live(node) && cluster.LeadsAny(node))
+	usable := request.Healthy(cluster, node) && !cv.env.Unusable(node, rc.Mode)
+	return usable || (cluster.Live(node) && cluster.LeadsAny(node))
 }
 
 // redirectsClient says whether this node is degraded or network-partitioned, and sends the client to

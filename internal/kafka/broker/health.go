@@ -50,6 +50,14 @@ func (hr *healthReporter) describeHealth(rc *request.Context, asked, answer *kms
 	if hr.clocks != nil {
 		out.Clocks = hr.clocks()
 	}
+	if hr.env.ExpiredCertificates != nil {
+		out.Expired = hr.env.ExpiredCertificates()
+	}
+	for _, n := range sortedNodes(hr.env.Cluster.Image()) {
+		if hr.env.Unusable(n.ID, rc.Mode) {
+			out.Unusable = append(out.Unusable, n.ID)
+		}
+	}
 	adminapi.Put(answer, adminapi.HealthTag, out)
 }
 

@@ -133,7 +133,7 @@ func (e *Engine) nearReplica(img *metadata.Image, r *fetchRead, mode request.Lis
 	near := slices.DeleteFunc(p.Nodes(), func(id int32) bool {
 		n := img.Nodes[id]
 		_, reachable := mode.Endpoint(n)
-		if !reachable || n.Rack != rack || !request.Healthy(e.env.Cluster, id) {
+		if !reachable || n.Rack != rack || !request.Healthy(e.env.Cluster, id) || e.env.Unusable(id, mode) {
 			return true
 		}
 

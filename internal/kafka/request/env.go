@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
 	"github.com/chronik-go/chronik/internal/base/waits"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
@@ -45,6 +46,8 @@ type Config struct {
 	// PeerCalls returns how many concurrent calls this node and each of its peers accept from another node. It must not
 	// block. If it is nil, they accept transport.LeastCalls.
 	PeerCalls func() int
+	// ExpiredCertificates returns those of all nodes. It must not block, and may be nil.
+	ExpiredCertificates func() []adminapi.ExpiredCertificate
 }
 
 // Env is what all requests to a node share: the node's view of the cluster, and the limits that hold

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 )
 
@@ -18,6 +19,13 @@ type Health interface {
 // Healthy reports whether a node is reachable and not degraded. A request waits only for healthy nodes, unless it needs
 // a partition that an unhealthy node leads.
 func Healthy(c Cluster, node int32) bool { return c.Live(node) && !c.Health().IsDegraded(node) }
+
+// Unusable reports whether the clients of a listener should stay away from a node, because its certificate has expired.
+func (e *Env) Unusable(node int32, mode ListenerConfig) bool {
+	return e.ExpiredCertificates != nil && slices.ContainsFunc(e.ExpiredCertificates(), func(c adminapi.ExpiredCertificate) bool {
+		return c.Avoided && c.Node == node && c.Listener == mode.Name
+	})
+}
 
 // evictionGrace is how long a node with a network failure, which keeps it from forwarding, leaves a new proxy mode
 // connection open.

@@ -92,8 +92,8 @@ func (r *refusal) challenge(w http.ResponseWriter) {
 	}
 }
 
-// ErrNotReady refuses passwords while the node does not know the users.
-var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later, or use a client certificate"}
+// ErrNotReady refuses credentials while the node does not know the users, or the revoked certificates.
+var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later"}
 
 var (
 	errUnauthenticated = &refusal{http.StatusUnauthorized, "this needs a client certificate signed by the cluster's CA (chronik " +

@@ -16,6 +16,8 @@ const (
 	// MethodWithout asks whether the Raft groups that a node leads can do without another node's data
 	// directory, in JSON (reconcile.Reconciler.HandleWithout).
 	MethodWithout uint16 = 0x0340
+	// MethodCertificates exchanges the expiry times of two nodes' certificates, in JSON (package expiry).
+	MethodCertificates uint16 = 0x0350
 )
 
 // The methods of the broker. Package proxy encodes their messages.

@@ -14,6 +14,7 @@ var pinned = map[uint16]uint16{
 	MethodTime:              0x0303,
 	MethodMembers:           0x0304,
 	MethodWithout:           0x0340,
+	MethodCertificates:      0x0350,
 	MethodProduce:           0x0b00,
 	MethodRequest:           0x0b01,
 	MethodRequestAs:         0x0b02,

@@ -127,11 +127,12 @@ func succeeds(img, earlier *metadata.Image, owners []string) bool {
 	return img.Bucket.Restored && objformat.EpochOf(owners, img.ClusterID) > objformat.EpochOf(owners, earlier.ClusterID)
 }
 
-// withAccessOf returns a backup's image with the users, ACLs and accessConfigs of a later state.
+// withAccessOf returns a backup's image with the users, revoked certificates, ACLs and accessConfigs of a later state.
 func withAccessOf(backup, later savedState) *metadata.Image {
 	img := *backup.img
 	img.Users = later.img.Users
 	img.HasFirstUsers = later.img.HasFirstUsers
+	img.Revocations = later.img.Revocations
 	img.ACLs = later.img.ACLs
 	for _, name := range deletedTopics(backup, later) {
 		img.ACLs = protectDeleted(name, backup.img.ACLs, img.ACLs)

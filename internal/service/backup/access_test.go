@@ -9,6 +9,7 @@ import (
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -57,7 +58,12 @@ func TestARestoreTakesTheLatestAccessAndKeepsTheDenialsOfDeletedTopics(t *testin
 		map[string]string{config.SuperUsers: "User:new", "log.retention.ms": "2"}, topics[:1],
 		acl("new", auth.Literal, auth.Deny))
 
+	later.img.Revocations = certs.RevocationList{{Subject: "CN=eve"}}
+
 	got := withAccessOf(backup, later)
+	if len(got.Revocations) != 1 {
+		t.Error("the restore has undone the revocation of a certificate")
+	}
 	wantACLs := []auth.ACL{acl("gone", auth.Literal, auth.Deny), acl("new", auth.Literal, auth.Deny)}
 	if acls := got.ACLs.List(auth.Everything); !slices.Equal(acls, wantACLs) {
 		t.Errorf("the ACLs are %v, want %v", acls, wantACLs)

@@ -227,6 +227,7 @@ func (t takeOver) administered(m objformat.Manifest) ([]byte, error) {
 	if t.oldAccess {
 		part.Users = img.Users
 		part.ACLs = img.ACLs
+		part.Revocations = img.Revocations
 		part.BrokerConfigs[-1] = img.BrokerConfigs[-1]
 	}
 	return controller.EncodeImage(part)

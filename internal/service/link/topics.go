@@ -42,6 +42,7 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 		o.problem("copying the schema id floor", d.copySchemaFloor(ctx))
 	}
 	o.problem("comparing topic policies", d.comparePolicies(ctx, topics, o))
+	o.problem("comparing revoked certificates", d.compareRevocations(ctx, o))
 	for chunk := range slices.Chunk(missing, topicsAtOnce) {
 		for _, r := range d.Controller.CreateTopics(ctx, chunk, false) {
 			o.problem("creating "+r.Name, r.Err)

@@ -67,8 +67,8 @@ func (s savedMetadata) follows(img *metadata.Image) bool {
 	return s.img.ClusterID == img.ClusterID && s.img.Incarnation == img.Incarnation && s.img.Index > img.Index
 }
 
-// addTo returns an image with the saved topics, links, configs, users, ACLs, quotas and policies. Its new
-// partitions have no replicas before controller.Rebootstrap.
+// addTo returns an image with the saved topics, links, configs, users, ACLs, revocations, quotas and policies. Its
+// new partitions have no replicas before controller.Rebootstrap.
 func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	b := metadata.NewBuilder(img)
 	b.SetIndex(s.img.Index)
@@ -78,6 +78,7 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	b.PutACLs(s.img.ACLs)
 	b.PutQuotas(s.img.Quotas)
 	b.PutPolicies(s.img.Policies)
+	b.PutRevocations(s.img.Revocations)
 	b.PutBrokerConfigs(-1, s.img.BrokerConfigs[-1])
 	for id := range img.GroupConfigs.Keys() {
 		b.PutGroupConfigs(id, nil)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/base/inputs"
-	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -27,8 +26,9 @@ const (
 
 // certCommand makes the certificates of a cluster.
 func certCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "cert", Short: "Create a CA and TLS certificates for nodes and clients"}
-	cmd.AddCommand(certAuthorityCommand(), certNodeCommand(), certClientCommand(), certRevokeCommand())
+	cmd := &cobra.Command{Use: "cert", Short: "Create a CA and TLS certificates for nodes and clients, and revoke them"}
+	cmd.AddCommand(certAuthorityCommand(), certNodeCommand(), certClientCommand(), certRevokeCommand(),
+		certUnrevokeCommand(), certRevokedCommand())
 	return cmd
 }
 
@@ -139,41 +139,6 @@ func certClientCommand() *cobra.Command {
 	f.StringVar(&ca, "ca-dir", "./ca", caHelp)
 	f.StringVar(&out, "out", "", "the directory for the client's files; if unset, ./NAME")
 	config.DurationVar(f, &valid, "valid", issuedValid, "the validity period of the certificate")
-	return cmd
-}
-
-func certRevokeCommand() *cobra.Command {
-	var ca string
-	cmd := &cobra.Command{
-		Use:   "revoke NAME",
-		Short: "Revoke all certificates issued so far to a client or node",
-		Long: "Revoke all certificates issued so far to a client or node. NAME is the client's name, its subject, or " +
-			"node-ID. The command adds a line to the file " + certs.RevokedFile + " in the CA directory. Copy that " +
-			"file into the --certs-dir of every node, which reloads it within a minute. Certificates that are " +
-			"issued later are valid.",
-		Example: "  chronik cert revoke alice\n  chronik cert revoke node-3",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := readAuthority(ca); err != nil {
-				return err
-			}
-			if strings.TrimSpace(args[0]) == "" || args[0] != printable.Line(args[0]) {
-				return fmt.Errorf("%q is not a name", args[0])
-			}
-			if err := certs.Revoke(ca, args[0]); err != nil {
-				return err
-			}
-
-			if !certs.WasIssued(ca, args[0]) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s lists no certificate for %s: check the spelling, "+
-					"unless it was issued elsewhere, or by release 0.8.0 or earlier\n",
-					filepath.Join(ca, certs.IssuedFile), args[0])
-			}
-			fmt.Fprintf(cmd.OutOrStdout(), "copy %s into the --certs-dir of every node\n", filepath.Join(ca, certs.RevokedFile))
-			return nil
-		},
-	}
-	cmd.Flags().StringVar(&ca, "ca-dir", "./ca", caHelp)
 	return cmd
 }
 

@@ -87,6 +87,9 @@ var commandNeeds = map[string][]need{
 
 	"policy": {onCluster(auth.Alter)},
 
+	"cert":         {},
+	"cert revoked": {onCluster(auth.Describe)},
+
 	"produce": {onTopic(auth.Write, arguments)},
 	"consume": {onTopic(auth.Read, arguments), onGroup(auth.Read, flagged("group")), onGroup(auth.Read, flagged("share"))},
 

@@ -49,6 +49,7 @@ func (c *Console) routes() {
 	} {
 		c.show(p.path, p.template, p.page)
 	}
+	c.show("/revocations", "revocations", revocations)
 	c.show("/schema/new", "version", newVersion)
 	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for a URL.
 	c.changeRoutes()
@@ -86,6 +87,8 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/user/delete", audit.Logs(audit.CredentialChanged), deleteUserForm)
 	confirmed(c, "/user/end-rotation", audit.Logs(audit.CredentialChanged), endRotationForm)
 	confirmed(c, "/clients/disconnect", audit.Logs(audit.ClientsDisconnected), disconnectForm)
+	confirmed(c, "/revocations/add", audit.Logs(audit.CertificatesRevoked), revokeForm)
+	confirmed(c, "/revocations/undo", audit.Logs(audit.RevocationUndone), undoRevocationForm)
 	confirmed(c, "/quota/change", audit.Logs(audit.QuotasChanged), quotaForm)
 
 	confirmed(c, "/group/offsets", audit.Logs(audit.OffsetsSet), seekForm)

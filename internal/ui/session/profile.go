@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strconv"
@@ -19,6 +20,12 @@ func (o *Options) Complete(cmd *cobra.Command) error {
 		return err
 	}
 	return o.chooseCredentials(cmd)
+}
+
+// NamesCluster reports whether a flag, a variable or a profile says how to reach a cluster.
+func (o *Options) NamesCluster(cmd *cobra.Command) bool {
+	named := cmp.Or(o.CertsDir, o.Profile, os.Getenv(BrokersVariable), os.Getenv(ProfileVariable), profile.Current())
+	return named != "" || o.TLS || cmd.Flags().Changed("brokers")
 }
 
 // useProfile fills the options that no flag has set from a profile, if one applies. A command that names

@@ -111,6 +111,7 @@ type Command struct {
 	//	*Command_UseBucket
 	//	*Command_ChangeLink
 	//	*Command_ChangePolicy
+	//	*Command_ChangeRevocation
 	//	*Command_ChangeAcls
 	//	*Command_ChangeQuotas
 	//	*Command_SetVoters
@@ -298,6 +299,15 @@ func (x *Command) GetChangePolicy() []byte {
 	return nil
 }
 
+func (x *Command) GetChangeRevocation() []byte {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ChangeRevocation); ok {
+			return x.ChangeRevocation
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetChangeAcls() *ChangeACLs {
 	if x != nil {
 		if x, ok := x.Op.(*Command_ChangeAcls); ok {
@@ -403,6 +413,10 @@ type Command_ChangePolicy struct {
 	ChangePolicy []byte `protobuf:"bytes,71,opt,name=change_policy,json=changePolicy,proto3,oneof"` // controller.policyChange in JSON
 }
 
+type Command_ChangeRevocation struct {
+	ChangeRevocation []byte `protobuf:"bytes,85,opt,name=change_revocation,json=changeRevocation,proto3,oneof"` // controller.RevocationChange in JSON
+}
+
 type Command_ChangeAcls struct {
 	ChangeAcls *ChangeACLs `protobuf:"bytes,13,opt,name=change_acls,json=changeAcls,proto3,oneof"`
 }
@@ -450,6 +464,8 @@ func (*Command_UseBucket) isCommand_Op() {}
 func (*Command_ChangeLink) isCommand_Op() {}
 
 func (*Command_ChangePolicy) isCommand_Op() {}
+
+func (*Command_ChangeRevocation) isCommand_Op() {}
 
 func (*Command_ChangeAcls) isCommand_Op() {}
 
@@ -2275,8 +2291,9 @@ type Image struct {
 	BucketClaimed bool          `protobuf:"varint,55,opt,name=bucket_claimed,json=bucketClaimed,proto3" json:"bucket_claimed,omitempty"`
 	Restored      bool          `protobuf:"varint,56,opt,name=restored,proto3" json:"restored,omitempty"`
 	EarlierGroups bool          `protobuf:"varint,57,opt,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
-	Links         []byte        `protobuf:"bytes,70,opt,name=links,proto3" json:"links,omitempty"`       // metadata.Image.Links in JSON
-	Policies      []byte        `protobuf:"bytes,71,opt,name=policies,proto3" json:"policies,omitempty"` // a list of policy.Policy in JSON, in order of prefix
+	Links         []byte        `protobuf:"bytes,70,opt,name=links,proto3" json:"links,omitempty"`             // metadata.Image.Links in JSON
+	Policies      []byte        `protobuf:"bytes,71,opt,name=policies,proto3" json:"policies,omitempty"`       // a list of policy.Policy in JSON, in order of prefix
+	Revocations   []byte        `protobuf:"bytes,85,opt,name=revocations,proto3" json:"revocations,omitempty"` // a certs.RevocationList in JSON
 	Quotas        []*Quota      `protobuf:"bytes,17,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	EndedLogins   []*EndedLogin `protobuf:"bytes,18,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
 	MinVersion    uint32        `protobuf:"varint,19,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
@@ -2460,6 +2477,13 @@ func (x *Image) GetLinks() []byte {
 func (x *Image) GetPolicies() []byte {
 	if x != nil {
 		return x.Policies
+	}
+	return nil
+}
+
+func (x *Image) GetRevocations() []byte {
+	if x != nil {
+		return x.Revocations
 	}
 	return nil
 }
@@ -2712,6 +2736,7 @@ type Ask struct {
 	//	*Ask_UseBucket
 	//	*Ask_ChangeLink
 	//	*Ask_ChangePolicy
+	//	*Ask_ChangeRevocation
 	//	*Ask_CreateAcls
 	//	*Ask_DeleteAcls
 	//	*Ask_ChangeQuotas
@@ -2932,6 +2957,15 @@ func (x *Ask) GetChangePolicy() []byte {
 	return nil
 }
 
+func (x *Ask) GetChangeRevocation() []byte {
+	if x != nil {
+		if x, ok := x.What.(*Ask_ChangeRevocation); ok {
+			return x.ChangeRevocation
+		}
+	}
+	return nil
+}
+
 func (x *Ask) GetCreateAcls() *AskCreateACLs {
 	if x != nil {
 		if x, ok := x.What.(*Ask_CreateAcls); ok {
@@ -3055,6 +3089,10 @@ type Ask_ChangePolicy struct {
 	ChangePolicy []byte `protobuf:"bytes,71,opt,name=change_policy,json=changePolicy,proto3,oneof"` // controller.policyChange in JSON
 }
 
+type Ask_ChangeRevocation struct {
+	ChangeRevocation []byte `protobuf:"bytes,85,opt,name=change_revocation,json=changeRevocation,proto3,oneof"` // controller.RevocationChange in JSON
+}
+
 type Ask_CreateAcls struct {
 	CreateAcls *AskCreateACLs `protobuf:"bytes,15,opt,name=create_acls,json=createAcls,proto3,oneof"`
 }
@@ -3110,6 +3148,8 @@ func (*Ask_UseBucket) isAsk_What() {}
 func (*Ask_ChangeLink) isAsk_What() {}
 
 func (*Ask_ChangePolicy) isAsk_What() {}
+
+func (*Ask_ChangeRevocation) isAsk_What() {}
 
 func (*Ask_CreateAcls) isAsk_What() {}
 
@@ -5514,7 +5554,7 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"base_index\x18\x01 \x01(\x04R\tbaseIndex\x12\x1a\n" +
 	"\bproposal\x18\x02 \x01(\x06R\bproposal\x12:\n" +
-	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\x8d\v\n" +
+	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\xbc\v\n" +
 	"\aCommand\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\fR\arequest\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\fR\x04done\x12J\n" +
@@ -5537,7 +5577,8 @@ const file_controller_proto_rawDesc = "" +
 	"use_bucket\x187 \x01(\v2 .chronik.controller.v1.UseBucketH\x00R\tuseBucket\x12!\n" +
 	"\vchange_link\x18F \x01(\fH\x00R\n" +
 	"changeLink\x12%\n" +
-	"\rchange_policy\x18G \x01(\fH\x00R\fchangePolicy\x12D\n" +
+	"\rchange_policy\x18G \x01(\fH\x00R\fchangePolicy\x12-\n" +
+	"\x11change_revocation\x18U \x01(\fH\x00R\x10changeRevocation\x12D\n" +
 	"\vchange_acls\x18\r \x01(\v2!.chronik.controller.v1.ChangeACLsH\x00R\n" +
 	"changeAcls\x12J\n" +
 	"\rchange_quotas\x18\x0e \x01(\v2#.chronik.controller.v1.ChangeQuotasH\x00R\fchangeQuotas\x12A\n" +
@@ -5713,7 +5754,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05valueB\a\n" +
 	"\x05_userB\t\n" +
 	"\a_clientB\x05\n" +
-	"\x03_ip\"\xd4\x0f\n" +
+	"\x03_ip\"\xf6\x0f\n" +
 	"\x05Image\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -5738,7 +5779,8 @@ const file_controller_proto_rawDesc = "" +
 	"\brestored\x188 \x01(\bR\brestored\x12%\n" +
 	"\x0eearlier_groups\x189 \x01(\bR\rearlierGroups\x12\x14\n" +
 	"\x05links\x18F \x01(\fR\x05links\x12\x1a\n" +
-	"\bpolicies\x18G \x01(\fR\bpolicies\x124\n" +
+	"\bpolicies\x18G \x01(\fR\bpolicies\x12 \n" +
+	"\vrevocations\x18U \x01(\fR\vrevocations\x124\n" +
 	"\x06quotas\x18\x11 \x03(\v2\x1c.chronik.controller.v1.QuotaR\x06quotas\x12D\n" +
 	"\fended_logins\x18\x12 \x03(\v2!.chronik.controller.v1.EndedLoginR\vendedLogins\x12\x1f\n" +
 	"\vmin_version\x18\x13 \x01(\rR\n" +
@@ -5797,7 +5839,7 @@ const file_controller_proto_rawDesc = "" +
 	"\bEndpoint\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
-	"\x04port\x18\x03 \x01(\x05R\x04port\"\xf3\f\n" +
+	"\x04port\x18\x03 \x01(\x05R\x04port\"\xa2\r\n" +
 	"\x03Ask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x14\n" +
@@ -5823,7 +5865,8 @@ const file_controller_proto_rawDesc = "" +
 	"use_bucket\x187 \x01(\v2 .chronik.controller.v1.UseBucketH\x00R\tuseBucket\x12!\n" +
 	"\vchange_link\x18F \x01(\fH\x00R\n" +
 	"changeLink\x12%\n" +
-	"\rchange_policy\x18G \x01(\fH\x00R\fchangePolicy\x12G\n" +
+	"\rchange_policy\x18G \x01(\fH\x00R\fchangePolicy\x12-\n" +
+	"\x11change_revocation\x18U \x01(\fH\x00R\x10changeRevocation\x12G\n" +
 	"\vcreate_acls\x18\x0f \x01(\v2$.chronik.controller.v1.AskCreateACLsH\x00R\n" +
 	"createAcls\x12G\n" +
 	"\vdelete_acls\x18\x10 \x01(\v2$.chronik.controller.v1.AskDeleteACLsH\x00R\n" +
@@ -6179,6 +6222,7 @@ func file_controller_proto_init() {
 		(*Command_UseBucket)(nil),
 		(*Command_ChangeLink)(nil),
 		(*Command_ChangePolicy)(nil),
+		(*Command_ChangeRevocation)(nil),
 		(*Command_ChangeAcls)(nil),
 		(*Command_ChangeQuotas)(nil),
 		(*Command_SetVoters)(nil),
@@ -6203,6 +6247,7 @@ func file_controller_proto_init() {
 		(*Ask_UseBucket)(nil),
 		(*Ask_ChangeLink)(nil),
 		(*Ask_ChangePolicy)(nil),
+		(*Ask_ChangeRevocation)(nil),
 		(*Ask_CreateAcls)(nil),
 		(*Ask_DeleteAcls)(nil),
 		(*Ask_ChangeQuotas)(nil),
