@@ -27,7 +27,7 @@ docs: ## regenerate the generated pages in docs/
 SITE_TOOLS ?= $(HOME)/.cache/chronik-site
 site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.15)
 	bash test/venv.sh "$(SITE_TOOLS)" deploy/site/requirements.txt
-	"$(SITE_TOOLS)/bin/mkdocs" build
+	"$(SITE_TOOLS)/bin/python" deploy/site/build.py
 
 ##@ The suites of test/suites.txt
 

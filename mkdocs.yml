@@ -1,13 +1,12 @@
-# The manual as a site: `make site` builds it into site/. The navigation follows the index in docs/README.md.
+# The manual as a site: `make site` builds it into site/ with Zensical, which reads this file.
+# The navigation follows the index in docs/README.md.
 site_name: Chronik
 site_description: The manual of Chronik, a Kafka-compatible streaming server
-strict: true
 use_directory_urls: false # Pages keep their names, so relative links in HTML work as they do on GitHub.
-hooks: [deploy/site/hooks.py]
 
 # The site loads nothing from other hosts. That rules out web fonts, and repo_url, with which the theme queries GitHub.
 theme:
-  name: material
+  variant: classic
   font: false
   icon:
     logo: material/book-open-variant
@@ -22,12 +21,6 @@ theme:
 
 extra_css: [site.css]
 
-extra:
-  source_url: https://github.com/chronik-go/chronik/blob/main/
-
-plugins:
-  - search
-
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
@@ -36,12 +29,6 @@ markdown_extensions:
   - toc:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # GitHub's anchors
-
-validation:
-  omitted_files: warn
-  absolute_links: warn
-  unrecognized_links: warn
-  anchors: warn
 
 nav:
   - Overview: README.md
