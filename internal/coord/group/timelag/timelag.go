@@ -53,7 +53,7 @@ type Lag struct {
 // mark says that the offsets below end existed at a time.
 type mark struct {
 	end int64
-	at  time.Time
+	at  time.Duration // since watch.began, which takes less memory than a time
 }
 
 // watch follows one committed offset.
@@ -62,7 +62,8 @@ type watch struct {
 	committed int64
 	// position is the committed offset, or a later one if there is nothing to consume in between.
 	position int64
-	// firstEnd is the end offset of the first sample.
+	// began and firstEnd are the time and the end offset of the first sample.
+	began    time.Time
 	firstEnd int64
 	// marks have ends above position, in ascending order. Nothing waits if there are none.
 	marks []mark
@@ -94,7 +95,7 @@ func (t *Tracker) Observe(now time.Time, samples []Sample) {
 		if s.End >= 0 {
 			beginsAnew := w == nil || w.topicID != s.TopicID || s.Committed < w.committed
 			if beginsAnew {
-				w = &watch{topicID: s.TopicID, firstEnd: s.End}
+				w = &watch{topicID: s.TopicID, began: now, firstEnd: s.End}
 				t.watches[s.Key] = w
 			}
 			w.observe(now, s)
@@ -128,9 +129,12 @@ func (w *watch) observe(now time.Time, s Sample) {
 	}
 	if s.End > known {
 		w.thin()
-		w.marks = append(w.marks, mark{s.End, now})
+		w.marks = append(w.marks, mark{s.End, now.Sub(w.began)})
 	}
 }
+
+// timeOf returns the time of the mark with an index.
+func (w *watch) timeOf(i int) time.Time { return w.began.Add(w.marks[i].at) }
 
 // advance moves the position forward, and drops the marks that it has passed.
 func (w *watch) advance(to int64) {
@@ -144,7 +148,7 @@ func (w *watch) thin() {
 		return
 	}
 
-	gap := func(i int) time.Duration { return w.marks[i+1].at.Sub(w.marks[i-1].at) }
+	gap := func(i int) time.Duration { return w.marks[i+1].at - w.marks[i-1].at }
 	drop := 1
 	for i := 2; i < len(w.marks)-1; i++ {
 		if gap(i) < gap(drop) {
@@ -170,7 +174,7 @@ func (t *Tracker) Lag(now time.Time, key Key, committed int64) Lag {
 		return Lag{}
 	}
 
-	lag := Lag{Waited: now.Sub(w.marks[oldest].at), AtLeast: position < w.firstEnd}
+	lag := Lag{Waited: now.Sub(w.timeOf(oldest)), AtLeast: position < w.firstEnd}
 	if committed == w.committed && w.record != noRecord {
 		lag.Stalled = now.Sub(w.since)
 	}
@@ -197,7 +201,7 @@ func (t *Tracker) Probes(now time.Time) (due []Probe) {
 		}
 
 		stood := now.Sub(w.since)
-		quiet := min(stood, now.Sub(w.marks[len(w.marks)-1].at))
+		quiet := min(stood, now.Sub(w.timeOf(len(w.marks)-1)))
 		if stood >= probeAfter || quiet >= quietAfter {
 			due = append(due, Probe{key, w.position, w})
 		}
@@ -225,7 +229,7 @@ func (t *Tracker) Probed(now time.Time, p Probe, next int64, found bool) {
 		return
 	}
 
-	if arrived := w.marks[0].at; next > p.From && arrived.After(w.since) {
+	if arrived := w.timeOf(0); next > p.From && arrived.After(w.since) {
 		w.since = arrived
 	}
 	w.record = next
