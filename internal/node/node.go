@@ -329,7 +329,7 @@ func (n *Node) openLog() (err error) {
 	}
 	l := n.cfg.Limits
 	o := wal.Options{FS: n.fs, IO: &n.io, Dir: dir, Clock: clock.System{}, Logger: n.log, Used: n.id.Member(),
-		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, Checksum: record.Checksum,
+		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, ExpireAfter: wal.DefaultExpireAfter, Checksum: record.Checksum,
 		CacheBytes: n.cfg.BaseSize(config.WALCacheBudget), MaxCacheBytes: l.WALCacheBytes,
 		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {

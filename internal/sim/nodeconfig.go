@@ -22,6 +22,7 @@ func (s *settings) machines(o Options) engine.Config {
 	return engine.Config{
 		Seed: o.Seed, Nodes: s.nodes, Tick: s.tick, DiskTime: s.syncTime, StepTime: s.stepTime, NetDelay: s.netDelay,
 		WALFileBytes: s.walFile, WALCacheBytes: s.walCache, WALExtentBytes: s.extent, WALLimits: s.walLimits, Configure: s.configure, Tune: s.tune, Trace: o.Trace,
+		WALExpireAfter: expireAfter(o),
 	}
 }
 
@@ -131,4 +132,12 @@ func (s *settings) tuneCoordinator(c *group.Config) {
 	c.Settings.OffsetsRetention, c.Settings.RetentionInterval = s.retention, min(s.retention/4, 10*time.Second)
 	c.RecordRetention = nil // as if offsets.retention.minutes were set
 	c.Consumer = func(string) (session, heartbeat time.Duration) { return s.session, s.session / 5 }
+}
+
+// expireAfter returns wal.Options.ExpireAfter. A third of the seeds have one that a run reaches often.
+func expireAfter(o Options) time.Duration {
+	if o.Bench || o.Seed%3 != 2 {
+		return 0
+	}
+	return 3 * time.Second
 }

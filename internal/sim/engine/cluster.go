@@ -38,6 +38,7 @@ type Config struct {
 	// ExtentBytes.
 	WALFileBytes, WALCacheBytes, WALExtentBytes int64
 	WALLimits                                   wal.Limits
+	WALExpireAfter                              time.Duration
 	// Marks is true if nodes keep and exchange the marks that reveal an old copy of a disk.
 	Marks bool
 	// Store is the cluster's object store, and ForeignStore is the store that --restore-from names. Both may be nil.

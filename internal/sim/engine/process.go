@@ -46,7 +46,7 @@ func (p *Process) open() error {
 	p.log, err = wal.Open(wal.Options{
 		FS: p.fs, Dir: dataDir + "/wal", Clock: clk, Logger: logger, FileBytes: w.Config.WALFileBytes, Tag: 1 + uint64(n.ID),
 		MaxBytes: 4 * w.Config.WALFileBytes, CacheBytes: w.Config.WALCacheBytes, ExtentBytes: w.Config.WALExtentBytes,
-		Limits: w.Config.WALLimits, Checksum: record.Checksum, OnFatal: fatal,
+		ExpireAfter: w.Config.WALExpireAfter, Limits: w.Config.WALLimits, Checksum: record.Checksum, OnFatal: fatal,
 		OnPinned: func(group, index uint64) {
 			if p.Core != nil {
 				p.Core.Pinned(group, index)

@@ -26,7 +26,7 @@
 //  5. The name in the log's directory is removed once the log needs none of the entries and no
 //     follower is being sent any.
 //  6. A deleted segment's file is written over only if it has no other name, and the kernel can't
-//     be sending it any more.
+//     be sending it any more. Its records expire if that takes too long (expiry.go).
 //
 // The names in the log's directory end in ".lane", because release e197422 called extents lanes. No
 // extent outlives its process: at a restart the log copies the entries that it needs, and removes

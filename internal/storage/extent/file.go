@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
@@ -43,7 +44,8 @@ type File struct {
 	name       string
 	fs         vfs.FS
 	f          vfs.File
-	overwrites bool // the extent overwrites the file of a deleted segment
+	overwrites bool      // the extent overwrites the file of a deleted segment
+	deletedAt  time.Time // when the pool got that file
 	// nameDurable says that the directory was synced after the old file got its name. Pool.mu guards it while the file
 	// waits to be written over.
 	nameDurable bool
@@ -55,6 +57,10 @@ type File struct {
 	staged    [][]byte // the data for the next Write
 	stagedEnd int64    // where the next data to be staged goes
 	lastPage  []byte   // the valid bytes in the last page, which a Direct write writes again
+	orphaned  bool     // see CheckOrphaned
+
+	// writeMu is held by Write, and by truncateOld, which changes fileSize too. It is taken before mu.
+	writeMu sync.Mutex
 	// fileSize is the size of the file, or an upper bound after a failed write. Between validEnd and fileSize the file
 	// may hold old data, zeros or parts of a failed write.
 	fileSize int64
@@ -102,6 +108,9 @@ const (
 // Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After
 // an error the extent has the entries that it had before, and nothing is staged.
 func (f *File) Write(mode WriteMode) (n int64, err error) {
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
+
 	f.mu.Lock()
 	from := f.validEnd
 	current := f.state

@@ -64,6 +64,8 @@ type Config struct {
 	LeastReuse int64 // smallest old file to write over, in bytes
 	MostReuse  int64 // maximum total size of the old files that are kept for reuse
 	FreeSpace  int64 // no old file is kept while the disk has fewer free bytes than this
+	// ExpireAfter is how long the records in an old file may stay (expiry.go); 0: no limit.
+	ExpireAfter time.Duration
 }
 
 // Pool makes the extents of a log, and removes those that the log has released. It is safe for
@@ -80,6 +82,9 @@ type Pool struct {
 	used     int     // extents that the log uses, or has released but that are not removed yet
 	released []*File // not removed yet
 	old      []*File // closed files to write over, in the order in which they were added
+
+	overwritten []*File   // old files that were taken, and may still have old data
+	expiredAt   time.Time // see Expire
 
 	takenAt       time.Time // when the log last needed an extent
 	windowStart   time.Time // of the current takeWindow
@@ -154,6 +159,9 @@ func (p *Pool) countTake(now time.Time) (mayOpen int, err error) {
 func (p *Pool) obtain(mayOpen int) (*File, error) {
 	if mayOpen > 0 {
 		f, err := p.takeOld()
+		if f != nil {
+			p.watchOverwritten(f)
+		}
 		if f != nil || err != nil {
 			return f, err
 		}
@@ -320,7 +328,7 @@ func (p *Pool) Reuse(name string, sent time.Time) bool {
 	}
 
 	p.mu.Lock()
-	p.old = append(p.old, &File{number: number, name: path, fs: p.cfg.FS, overwrites: true, fileSize: info.Size})
+	p.old = append(p.old, &File{number: number, name: path, fs: p.cfg.FS, overwrites: true, deletedAt: now, fileSize: info.Size})
 	p.mu.Unlock()
 	p.cfg.TidyAfter(reuseCheck)
 	return true
@@ -369,6 +377,9 @@ func (p *Pool) Tidy() (done bool, err error) {
 	done, err = p.removeReleased()
 	if done {
 		return true, err
+	}
+	if f := p.popExpired(); f != nil {
+		return true, p.remove(f)
 	}
 
 	p.mu.Lock()
@@ -450,4 +461,5 @@ func (p *Pool) Close(used []*File) {
 	p.released = nil
 	p.ready = nil
 	p.old = nil
+	p.overwritten = nil
 }

@@ -128,8 +128,8 @@ func (b *background) isStopped() bool {
 }
 
 // StepBackground does one piece of the work that writes should not wait for: it syncs cached
-// writes, reads entries ahead, recycles a file, makes the next file, or writes a chunk of zeros. It
-// returns true if there is more to do.
+// writes, reads entries ahead, recycles a file, makes the next file, or writes a chunk of zeros ahead of
+// the blocks or over deleted records. It returns true if there is more to do.
 func (l *Log) StepBackground() (more bool) {
 	b := &l.back
 	b.stepMu.Lock()
@@ -155,7 +155,7 @@ func (l *Log) StepBackground() (more bool) {
 	defer l.files.prepareMu.Unlock()
 	more, err := l.prepare()
 	l.noteSpace(err)
-	return more && err == nil
+	return more && err == nil || l.wipe()
 }
 
 // prepare does the first of these that is needed:

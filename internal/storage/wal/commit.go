@@ -51,6 +51,7 @@ type writer struct {
 	carryCredit int64
 
 	anchor  anchor
+	expiry  expiry
 	extents extentWriter
 	flusher flusher
 	turns   turns
@@ -78,6 +79,7 @@ func (l *Log) Step() (more bool) {
 
 	// 1. Choose what to write.
 	l.wr.discardUnreadable(l)
+	l.expire()
 	carry := l.planCarry()
 	items, confirmDue, idleDue := l.take(carry)
 
@@ -105,6 +107,7 @@ func (l *Log) Step() (more bool) {
 		l.publish(items)
 	}
 	if err == nil && idleDue {
+		l.endOrphanedExtents()
 		err = l.endIdleExtents()
 		if err != nil {
 			l.fail(err)
@@ -320,6 +323,10 @@ func (l *Log) publish(items []*item) {
 		g := it.group
 		if it.err != nil || g == nil {
 			continue
+		}
+
+		if it.deletesRecords() {
+			l.setDeadline()
 		}
 
 		oldPin := g.written.pin

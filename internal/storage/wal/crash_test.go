@@ -374,6 +374,9 @@ func crashRun(t *testing.T, seed uint64, placed *uint64) (cuts, recycled int) {
 		if seed%3 > 0 {
 			o.Limits = anyLimits(rng)
 		}
+		if seed%2 == 1 {
+			o.ExpireAfter = time.Second
+		}
 		l, err := Open(o)
 		if err != nil {
 			t.Fatalf("seed %d round %d: open: %v", seed, round, err)
@@ -406,6 +409,9 @@ func crashRun(t *testing.T, seed uint64, placed *uint64) (cuts, recycled int) {
 			}
 			if rng.IntN(8) == 0 {
 				recycled += recycleOld(t, disk, l, rng)
+			}
+			if l.expires() && rng.IntN(10) == 0 {
+				l.Purge()
 			}
 		}
 		if clone != nil {

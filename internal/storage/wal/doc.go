@@ -21,7 +21,8 @@
 //  3. If one of the items asks for that, Step syncs the file (syncActive). Cached writes are synced
 //     later, by StepBackground (caching.go).
 //  4. Step records where the groups' entries are in the files (publish), and calls each Done.
-//  5. If the log is near its size limit, Step frees the oldest files (reclaim).
+//  5. If the log is near its size limit, Step frees the oldest files (reclaim). It also frees those that
+//     may hold deleted records and have expired (expiry.go, wipe.go).
 //
 // Terms:
 //   - A group is a Raft group, except in "group commit".

@@ -30,6 +30,9 @@ type file struct {
 	// zeroMu is held while zeros are written, and by claim. So zeros never overwrite a block.
 	zeroMu    sync.Mutex
 	allocated atomic.Int64 // zeros or blocks have been written up to here
+	claimed   atomic.Int64 // this process has written blocks up to here, or is about to
+	wiping    atomic.Bool  // zeros are being written below allocated (wipe.go)
+	stale     stale        // fileSet.prepareMu guards it
 
 	readers atomic.Int32 // the file is not reused while there are any
 	end     atomic.Int64 // where the log ends in this file, once it has continued in another
@@ -37,7 +40,8 @@ type file struct {
 
 // claim ensures that no zeros will be written below end, where a block is about to be written.
 func (f *file) claim(end int64) {
-	if end <= f.allocated.Load() {
+	f.claimed.Store(end)
+	if end <= f.allocated.Load() && !f.wiping.Load() {
 		return
 	}
 
@@ -77,6 +81,7 @@ type fileSet struct {
 	nextSeq  uint32           // also numbers extents
 
 	prepareMu sync.Mutex // held while a file is prepared, by Step or StepBackground
+	wiper
 }
 
 // takeNumber returns a number that no file and no extent has had.
@@ -195,6 +200,8 @@ func (l *Log) nextFile() (*file, error) {
 func (s *fileSet) makeFile() (*file, error) {
 	spare, exists := s.takeSpare()
 	seq := s.takeNumber()
+	old := s.staleIn(spare)
+	delete(s.staleSpare, spare)
 
 	open := s.fs.Create
 	if exists {
@@ -217,7 +224,14 @@ func (s *fileSet) makeFile() (*file, error) {
 		return nil, errors.Join(err, opened.Close(), s.discard(f.name))
 	}
 	f.f = reopened
-	return f, opened.Close()
+	if err := opened.Close(); err != nil {
+		return nil, errors.Join(err, reopened.Close(), s.discard(f.name))
+	}
+
+	if exists {
+		s.noteRecycled(f, old)
+	}
+	return f, nil
 }
 
 // takeSpare returns the path of a spare file. If there is none, it returns the path under which to create one.
@@ -265,6 +279,7 @@ func (s *fileSet) initFile(f *file, spare string) error {
 		return err
 	}
 	f.allocated.Store(max(size, headerSize))
+	f.claimed.Store(headerSize)
 	return s.fs.SyncDir(s.dir)
 }
 
@@ -287,11 +302,8 @@ func (s *fileSet) zeroAhead(f *file) (more bool, err error) {
 
 // writeZeros is zeroAhead for the number of bytes that the I/O scheduler has granted.
 func (s *fileSet) writeZeros(f *file, bytes int64) (more bool, err error) {
-	if f.zeroer == nil {
-		f.zeroer, err = s.fs.OpenReadWrite(f.name)
-		if err != nil {
-			return false, fmt.Errorf("pre-write: %w", err)
-		}
+	if err := s.openZeroer(f); err != nil {
+		return false, err
 	}
 
 	f.zeroMu.Lock()
@@ -311,16 +323,37 @@ func (s *fileSet) writeZeros(f *file, bytes int64) (more bool, err error) {
 	}
 
 	more = from+n < s.fileBytes
+	if err := f.storeZeros(from, from+n, more); err != nil {
+		return false, err
+	}
+	return more, nil
+}
+
+// openZeroer opens f.zeroer, unless it is open.
+func (s *fileSet) openZeroer(f *file) (err error) {
+	if f.zeroer != nil {
+		return nil
+	}
+
+	f.zeroer, err = s.fs.OpenReadWrite(f.name)
+	if err != nil {
+		return fmt.Errorf("pre-write: %w", err)
+	}
+	return nil
+}
+
+// storeZeros sends the zeros in [from, to) to the disk. If more follow, only some calls sync them.
+func (f *file) storeZeros(from, to int64, more bool) error {
 	pager, canWriteBack := f.zeroer.(vfs.Pager)
-	if canWriteBack && more && from/zerosPerSync == (from+n)/zerosPerSync {
-		pager.WritePages(from, n) // The next sync reports any error.
-		return true, nil
+	if canWriteBack && more && from/zerosPerSync == to/zerosPerSync {
+		pager.WritePages(from, to-from) // The next sync reports any error.
+		return nil
 	}
 
 	if err := f.zeroer.SyncData(); err != nil {
-		return false, &syncError{fmt.Errorf("fdatasync %s: %w", f.name, err)}
+		return &syncError{fmt.Errorf("fdatasync %s: %w", f.name, err)}
 	}
-	return more, nil
+	return nil
 }
 
 // syncError is a failed fdatasync of zeros. For the active file it is fatal, because blocks may
@@ -363,8 +396,10 @@ func (s *fileSet) reclaimOne(maxSpares int) (done, reused bool, err error) {
 	s.freed = slices.Delete(s.freed, 0, 1)
 	if reused {
 		s.spares = append(s.spares, spare)
+		s.noteSpare(f, spare)
 	}
 	s.mu.Unlock()
+	s.forget(f)
 
 	// After a power cut the file may have its old name again. Recovery ignores it, since a durable
 	// block states that it is not needed.
@@ -381,6 +416,7 @@ func (s *fileSet) dropNext(f *file) (dropped bool, err error) {
 	}
 	s.next = nil
 	s.mu.Unlock()
+	s.forget(f)
 
 	return true, errors.Join(f.close(), s.fs.Remove(f.name))
 }

@@ -68,6 +68,8 @@ type pending struct {
 	confirmDue  bool      // Step is to write a block which states that the last writes are durable (scheduleConfirm)
 	stepDue     bool      // the log has failed, and Step is to pass that on although the queue may be empty
 	discardUpTo uint32    // Step is to free the files up to this one (noteUnreadable); 0 means none
+	expiryDue   bool      // Step is to look at the deadlines of files (expire)
+	purges      purges
 	marked      marked
 }
 
@@ -410,7 +412,7 @@ func (l *Log) Start() {
 
 // due says whether Step has something to do. Log.mu must be held.
 func (p *pending) due() bool {
-	return len(p.queue) > 0 || p.stepDue || p.confirmDue || p.idleDue || p.discardUpTo != 0
+	return len(p.queue) > 0 || p.stepDue || p.confirmDue || p.idleDue || p.expiryDue || p.discardUpTo != 0
 }
 
 // Ready says whether Step has something to do.
@@ -464,7 +466,7 @@ func (l *Log) Close() error {
 
 		l.stepMu.Lock()
 		defer l.stepMu.Unlock()
-		for _, t := range []clock.Timer{l.confirmTimer, l.idleTimer, l.wr.flusher.timer} {
+		for _, t := range []clock.Timer{l.confirmTimer, l.idleTimer, l.wr.flusher.timer, l.wr.expiry.timer} {
 			if t != nil {
 				t.Stop()
 			}

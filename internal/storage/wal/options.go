@@ -43,6 +43,10 @@ type Options struct {
 	// small Raft groups to the end of the log ("carries them forward"), and asks for checkpoints of
 	// larger ones (OnPinned). Above 1.5*MaxBytes it copies larger ones as well.
 	MaxBytes int64
+	// ExpireAfter is how long after a checkpoint or a removal the log begins to free the files that may hold the deleted
+	// records. They are gone after about 1.4 times as long (expiry.go). With 0 files are only freed for space, and
+	// Purge never completes.
+	ExpireAfter time.Duration
 	// CacheBytes limits the entries of all Raft groups that are kept in memory for readers. The
 	// default is 48 MiB. Entries that are not applied or not written yet are never evicted, so they
 	// can exceed the limit.

@@ -18,8 +18,8 @@ func (g *Group) unneededExtents(history int64) (free []*extent.File) {
 	for _, x := range g.extents {
 		later -= x.Size()
 		// The entries of an ended extent are readable until the group has written enough after
-		// it, for followers that are a little behind.
-		old := g.extent == nil || later >= history
+		// it, for followers that are a little behind. But the records of a deleted segment must go.
+		old := g.extent == nil || later >= history || x.Orphaned()
 		switch {
 		case x == g.extent:
 			// It is being written, so it stays.

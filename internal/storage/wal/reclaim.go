@@ -51,9 +51,10 @@ type pressure struct {
 	// carryLimit is how many live bytes a group may have to be carried forward to free the oldest file. It grows with
 	// the log's size, and is 0 if the file may stay.
 	carryLimit int64
-	// bestEffort means that the file is freed only because it has an unreadable block. That does not
+	// bestEffort means that the file is freed only because it has an unreadable block, or has expired. That does not
 	// justify marking a group as corrupt if its entries can't be read.
 	bestEffort bool
+	expired    bool // see expiry.go
 }
 
 func (l *Log) pressure() pressure {
@@ -70,6 +71,7 @@ func (l *Log) pressure() pressure {
 	largeCarry := min(carryMax, maxBytes/2)
 
 	p := pressure{oldest: s.list[0], pins: s.list[0].pins}
+	p.expired = p.oldest.seq <= l.wr.expiry.freeing
 	switch {
 	case size > 2*maxBytes:
 		// With a limit, a stopped replica that is never replaced would prevent all later files from being freed.
@@ -79,8 +81,14 @@ func (l *Log) pressure() pressure {
 	case p.oldest.seq <= l.wr.unreadable && l.hasAmpleSpace():
 		p.carryLimit = largeCarry
 		p.bestEffort = true
+	case p.oldest.seq <= min(l.wr.expiry.freeing, l.wr.expiry.overdue):
+		p.carryLimit = largeCarry
+		p.bestEffort = true
 	case size > maxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.carryLimit = l.opt.Limits.SmallCarry
+	case p.oldest.seq <= l.wr.expiry.freeing:
+		p.carryLimit = l.opt.Limits.SmallCarry
+		p.bestEffort = true
 	}
 	return p
 }
@@ -119,7 +127,7 @@ func (l *Log) reclaim() (more bool) {
 		s.mu.Unlock()
 
 		l.forgetFilesBefore(w.firstNeeded)
-		if w.firstNeeded <= w.unreadable {
+		if w.firstNeeded <= max(w.unreadable, w.expiry.freeing) {
 			w.scanned = 0 // The next file must be freed too, and its groups must not wait for more writes.
 		}
 		more = true
@@ -229,6 +237,9 @@ func (l *Log) planCarry() []carried {
 		g.mu.Lock()
 		liveBytes := g.liveBytes(p.carryLimit)
 		costly := g.costlyToCarry(liveBytes, cold)
+		if p.expired {
+			costly = g.awaitsCheckpoint(costly)
+		}
 		g.mu.Unlock()
 		if costly {
 			if (urgent || hints > 0) && g.hintPinned(p.oldest.seq) {

@@ -84,19 +84,21 @@ func newLog(o Options, lock io.Closer) *Log {
 		dir:       o.Dir,
 		fileBytes: o.FileBytes,
 		tag:       o.Tag,
+		wiper:     wiper{staleSpare: map[string]stale{}},
 		bySeq:     map[uint32]*file{},
 		nextSeq:   1,
 	}
 	l.extents = extent.NewPool(extent.Config{
-		FS:         o.FS,
-		Dir:        o.Dir,
-		Clock:      o.Clock,
-		Number:     l.files.takeNumber,
-		TidyAfter:  l.tidyAfter,
-		MostOpen:   limits.Extents,
-		LeastReuse: o.FileBytes / reuseLeast,
-		MostReuse:  reuseFiles * o.FileBytes,
-		FreeSpace:  freeForReuse * reuseFiles * o.FileBytes,
+		FS:          o.FS,
+		Dir:         o.Dir,
+		Clock:       o.Clock,
+		Number:      l.files.takeNumber,
+		TidyAfter:   l.tidyAfter,
+		MostOpen:    limits.Extents,
+		LeastReuse:  o.FileBytes / reuseLeast,
+		MostReuse:   reuseFiles * o.FileBytes,
+		FreeSpace:   freeForReuse * reuseFiles * o.FileBytes,
+		ExpireAfter: o.ExpireAfter,
 	})
 	return l
 }
@@ -250,6 +252,7 @@ func (l *Log) recover(all []*foundFile) error {
 	}
 	l.dropSpares()
 	l.registerMarks()
+	l.expireFound()
 	return nil
 }
 
@@ -264,6 +267,7 @@ func (l *Log) adoptFiles(all, keep []*foundFile, end pos) (dropped []droppedFile
 	for _, found := range all {
 		f := &file{seq: found.seq, tag: found.frame.tag, name: found.name, f: found.f}
 		f.allocated.Store(max(found.size, headerSize))
+		f.stale = unknownStale
 
 		i := slices.Index(keep, found)
 		if i < 0 {
