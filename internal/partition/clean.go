@@ -20,7 +20,7 @@ import (
 type CleanState struct {
 	segment.Cleanable
 	// Due says that a compaction pass is worth its cost. Urgent says that a pass is due at any ratio of dirty records,
-	// because records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms.
+	// because records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms, or for an erasure.
 	Due, Urgent bool
 }
 
@@ -39,16 +39,7 @@ func (p *Partition) PauseCompaction() (resume func()) {
 // paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.manager.topicConfig(p.topic).Compaction
-	if !cfg.Enabled || p.role.Closed() || p.health.Ineligible() || p.role.Fault() != nil {
-		return st, false
-	}
-	if p.tier.List().Serves() || p.tier.Restoring() { // A pass must see the whole log.
-		return st, false
-	}
-	if hold, _ := p.tier.Cut(); hold != 0 { // A pass would make the backup upload the log again.
-		return st, false
-	}
-	if p.upkeep.compactionPauses.Load() > 0 {
+	if !cfg.Enabled || !p.mayCompact() {
 		return st, false
 	}
 	err := p.store.With(func(l *segment.Log) error {
@@ -61,24 +52,40 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 		if st.DeleteAt >= 0 && now.UnixMilli() >= st.DeleteAt && p.checker.Cleaned.ByAll() >= p.upkeep.tombstonesWait.Load() {
 			st.Urgent = true
 		}
+		st.Urgent = p.erasure.forces(st.Cleanable) || st.Urgent
 		st.Due = st.Due || st.Urgent
 		return nil
 	})
 	return st, err == nil // else the partition is being opened or closed
 }
 
+// mayCompact reports whether a pass may begin now.
+func (p *Partition) mayCompact() bool {
+	if p.role.Closed() || p.health.Ineligible() || p.role.Fault() != nil {
+		return false
+	}
+	if p.tier.List().Serves() || p.tier.Restoring() { // A pass must see the whole log.
+		return false
+	}
+	if hold, _ := p.tier.Cut(); hold != 0 { // A pass would make the backup upload the log again.
+		return false
+	}
+	return p.upkeep.compactionPauses.Load() == 0
+}
+
 // Clean is a compaction of a partition under way.
 type Clean struct {
-	p   *Partition
-	gen *store.Generation
-	job *compact.Pass
+	p     *Partition
+	gen   *store.Generation
+	job   *compact.Pass
+	began time.Time
 }
 
 // Clean begins a compaction pass over the partition. The pass uses the map keys until it ends. The result is not safe
 // for concurrent use.
 func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error) {
 	cfg := p.manager.topicConfig(p.topic)
-	c := &Clean{p: p}
+	c := &Clean{p: p, began: p.manager.cfg.Clock.Now()}
 	if c.gen = p.store.Acquire(); c.gen == nil {
 		p.store.Release()
 		return nil, multiraft.ErrStopped
@@ -90,6 +97,7 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 		KeepBatch: p.upkeep.lastOfProducer,
 	})
 	p.store.Release()
+	p.trimmer.compacting.Store(true)
 	return c, nil
 }
 
@@ -117,10 +125,10 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	defer p.store.Release()
 	switch {
 	case g == nil:
-		c.job.Abort()
+		c.Abort()
 		return false, multiraft.ErrStopped
 	case g != c.gen || p.health.Ineligible() || !p.manager.topicConfig(p.topic).Compaction.Enabled:
-		c.job.Abort()
+		c.Abort()
 		return false, segment.ErrReplaced
 	}
 	swaps := c.job.Progress().Swaps
@@ -129,7 +137,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 		p.manager.enqueue(p, taskFlush) // the old files occupy disk space until the next flush
 	}
 	if err != nil {
-		c.job.Abort()
+		c.Abort()
 		p.upkeep.stopIfFailed(g.Log)
 		if lost := p.store.DirLost(g); lost != nil { // each further pass would lose its output too
 			return false, p.storageFailed("compacting", lost)
@@ -137,6 +145,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 		return false, p.health.Explain(err)
 	}
 	if done {
+		c.ended()
 		p.upkeep.tombstonesWait.Store(c.job.Progress().Waits)
 	}
 	if pass := c.job.Progress(); done && pass.Records > 0 {
@@ -146,7 +155,15 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 }
 
 // Abort ends the compaction. Compacted files that are already part of the log stay there.
-func (c *Clean) Abort() { c.job.Abort() }
+func (c *Clean) Abort() {
+	c.job.Abort()
+	c.ended()
+}
+
+func (c *Clean) ended() {
+	c.p.trimmer.compacting.Store(false)
+	c.p.erasure.passEnded(c.began, c.p.manager.cfg.Clock.Now())
+}
 
 // Progress returns the work done so far.
 func (c *Clean) Progress() compact.Progress { return c.job.Progress() }

@@ -47,6 +47,9 @@ type Limits struct {
 	// RetentionInterval is the shortest time between two retention checks of a leader. The checks are part of the
 	// maintenance. With the default, 0, every maintenance includes one.
 	RetentionInterval time.Duration
+	// TrimDelay is how long deleted records stay in a segment with live ones, from the maintenance that finds them. The
+	// write-ahead log then needs six more minutes to drop its copies. Default 150 s.
+	TrimDelay time.Duration
 	// ProofInterval is how often a leader sends its followers the checksums of the batches that it
 	// has applied, if there are new ones. Default 10 s.
 	ProofInterval time.Duration
@@ -96,6 +99,7 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.FlushBytes, 64<<20)
 	defaults.Set(&l.DeferredBytes, 128<<20)
 	defaults.Set(&l.MaintenanceInterval, time.Minute)
+	defaults.Set(&l.TrimDelay, 150*time.Second)
 	defaults.Set(&l.ProofInterval, 10*time.Second)
 	defaults.Set(&l.DeltaBytesPerSecond, throttle.Unlimited)
 	defaults.Set(&l.DeltaChunkBytes, 1<<20)

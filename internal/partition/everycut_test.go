@@ -113,7 +113,7 @@ func (s *solo) tryOpen(stopped func(error)) (err error) {
 	s.clk = clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	quiet := slog.New(slog.DiscardHandler)
 	if s.log, err = wal.Open(wal.Options{FS: s.disk, Dir: "/wal", Clock: s.clk, FileBytes: 64 << 10, MaxBytes: 256 << 10,
-		ExtentBytes: s.busyFrom, Checksum: record.Checksum,
+		ExtentBytes: s.busyFrom, ExpireAfter: wal.DefaultExpireAfter, Checksum: record.Checksum,
 		Limits: s.limits, OnFatal: stopped}); err != nil {
 		return fmt.Errorf("opening the log: %w", err)
 	}

@@ -107,6 +107,20 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 			s.clk.Advance(time.Minute)
 			s.work()
 		}},
+		{"some records are deleted, their segment is trimmed, and the log's files expire", func() {
+			write(end(), s.now().term, 1+rng.IntN(4))
+			s.work()
+			s.commit(end())
+			trim := state.Command{Kind: state.CommandLogStart, Arg: s.now().end(s.applied - rng.Uint64N(min(s.applied, 3)))}
+			s.write(end(), s.now().term, trim.Encode(1))
+			s.work()
+			s.commit(end())
+			for range 7 {
+				s.clk.Advance(time.Minute)
+				s.work()
+				s.flush()
+			}
+		}},
 		{"a follower fetches records ahead of its log, and gets their entries then", func() {
 			s.work()
 			s.commit(end())

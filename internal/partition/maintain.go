@@ -21,7 +21,7 @@ type maintained struct {
 //  3. Note which producers and consumers are quiet, and whether entries of an older release may still follow.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start, and a staged full copy that is obsolete because entries were applied up to
-//     its index. On a full disk, also remove the part of a file that lies below the log start.
+//     its index. Also remove the part of a file that lies below the log start: soon (trim.go), or at once on a full disk.
 func (m *Manager) maintain(p *Partition) {
 	now := m.cfg.Clock.Now()
 	cfg := m.topicConfig(p.topic)
@@ -31,6 +31,8 @@ func (m *Manager) maintain(p *Partition) {
 		if cfg.Compaction.Enabled && l.CloseOld(now) {
 			m.markDirty(p)
 		}
+		p.forceCompaction(l)
+		p.trimIfDue(l, now)
 		return nil
 	})
 	if cfg.Compaction.Enabled {

@@ -78,7 +78,8 @@ type ManagerConfig struct {
 	Context context.Context
 	// Migrating is told whether some directory is being migrated. It may be nil.
 	Migrating func(active bool)
-	// Service and Log are the node's raft service and log. A simulator sets Host in their place.
+	// Service and Log are the node's raft service and log. Host may take their place, but only Log serves
+	// Partition.Erase.
 	Service *multiraft.Service
 	Log     *wal.Log
 	Host    Host
@@ -149,6 +150,7 @@ type Manager struct {
 	migration  func() *migrate.Progress // calls beginMigration once
 	migrations migrations
 	buffer     *segment.Buffer
+	trims      trimQueue
 
 	// Shared by the parts of all partitions (parts.go).
 	integrity integrity.Node
@@ -333,6 +335,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	if p.upkeep.dirt.Load() == pending { // a flush before the registration did nothing, and nothing else repeats it
 		m.enqueue(p, taskFlush)
 	}
+	p.trimAtStart()
 	return nil
 }
 

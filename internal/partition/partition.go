@@ -54,6 +54,8 @@ type Partition struct {
 	joining    joining
 	scheduled  scheduled
 	maintained maintained
+	trimmer    trimmer
+	erasure    erasure
 }
 
 // identity names a replica of a partition.
@@ -162,7 +164,10 @@ func (p *Partition) Close() error {
 
 	p.stager.Close()
 	p.server.Close()
-	p.store.Close(p.repairer.End)
+	p.store.Close(func() {
+		p.repairer.End()
+		p.endTrim()
+	})
 	return nil
 }
 

@@ -30,6 +30,7 @@ const (
 	taskSweep                      // remove expired producers from the archive
 	taskRemoveOld                  // remove the files that a durable checkpoint omits
 	taskOffload                    // delete local records that are in object storage
+	taskTrim                       // copy the first segment without its deleted records
 )
 
 // trash holds the files that a deleted partition leaves.
@@ -172,6 +173,9 @@ func (p *Partition) run(t task) (again task) {
 	}
 	if t&taskSweep != 0 && !p.machine.Sweep(p.manager.quietProducers()) {
 		again |= taskSweep
+	}
+	if t&taskTrim != 0 && p.stepTrim() {
+		again |= taskTrim
 	}
 	if t&taskRepair != 0 && p.repairer.Step() {
 		again |= taskRepair

@@ -103,7 +103,7 @@ func drawSettings(r *rand.Rand) settings {
 		},
 		limits: partition.Limits{
 			FlushInterval: engine.Pick(r, 100*ms, 400*ms, 2*time.Second),
-			FlushBytes:    engine.Pick[int64](r, 8<<10, 64<<10), MaintenanceInterval: 500 * ms,
+			FlushBytes:    engine.Pick[int64](r, 8<<10, 64<<10), MaintenanceInterval: 500 * ms, TrimDelay: 2 * time.Second,
 			DeltaBytesPerSecond: engine.Pick[int64](r, 1<<20, 16<<20), DeltaChunkBytes: engine.Pick(r, 1<<10, 8<<10),
 			Staging: 1 + r.IntN(2), StageTimeout: 2 * time.Second, PinBytes: engine.Pick[int64](r, 8<<10, 1<<20),
 		},

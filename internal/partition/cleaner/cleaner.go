@@ -80,7 +80,7 @@ type Config struct {
 }
 
 // Cleaner works in rounds. A round finds the partitions that are due, and makes a pass over each of
-// them. One goroutine at a time may call Step and Close; Stats may be called at any time.
+// them. One goroutine at a time may call Step and Close; Stats and Wake may be called at any time.
 type Cleaner struct {
 	cfg     Config
 	keys    *compact.OffsetMap
@@ -101,6 +101,7 @@ type Cleaner struct {
 	began    time.Time
 	progress compact.Progress // as counted in stats
 
+	woken atomic.Bool
 	stats stats
 }
 
@@ -144,6 +145,9 @@ func (c *Cleaner) Stats() Stats {
 	}
 }
 
+// Wake ends the pause between two rounds at the next step, which is a second away at most.
+func (c *Cleaner) Wake() { c.woken.Store(true) }
+
 // Close aborts the pass under way. A later Step would begin others.
 func (c *Cleaner) Close() {
 	if c.pass != nil {
@@ -179,7 +183,7 @@ func (c *Cleaner) Step() (wait time.Duration) {
 		c.continuePass(set, now)
 	case len(c.due) > 0:
 		c.beginPass(set, now)
-	case !c.pausedSince.IsZero() && now.Sub(c.pausedSince) < set.Backoff:
+	case !c.pausedSince.IsZero() && now.Sub(c.pausedSince) < set.Backoff && !c.woken.Swap(false):
 		return min(idle, set.Backoff-now.Sub(c.pausedSince))
 	default:
 		c.beginRound(now)

@@ -90,6 +90,13 @@ func (s *Store) Retire(g *Generation) {
 	s.retired = append(s.retired, g)
 }
 
+// HasUnused reports whether a generation is staged or retired.
+func (s *Store) HasUnused() bool {
+	s.unusedMu.Lock()
+	defer s.unusedMu.Unlock()
+	return s.staged != nil || len(s.retired) > 0
+}
+
 // RemoveRetired closes and removes the generations that are no longer needed.
 func (s *Store) RemoveRetired() error {
 	s.unusedMu.Lock()

@@ -75,6 +75,7 @@ type State struct {
 	ClosedEnd  int64 // where the active segment begins, or End
 	LastBase   int64 // where the last segment begins, active or not; 0 without segments
 	Buffered   bool  // the last batch is in memory only
+	OldFiles   bool  // files that have left the log are still on the disk
 	manifest.Cleaning
 	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this offset may be reported to other
 	// replicas, because they use it to decide which tombstones to remove.
@@ -97,6 +98,7 @@ func (l *Log) State() State {
 		Repairs:      l.repairs,
 		Diverged:     l.head.Diverged,
 		Failure:      l.failed,
+		OldFiles:     len(l.retired)+len(l.leftovers) > 0,
 	}
 
 	st.ClosedEnd = st.End

@@ -80,3 +80,15 @@ func (l *Log) CloseOld(now time.Time) bool {
 	}
 	return s.row.Closed
 }
+
+// CloseAt rolls the active segment if it has offsets below end, so that they can be compacted.
+func (l *Log) CloseAt(end int64) {
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if s := active(l.segs); s != nil && s.row.Base < end {
+		s.close(l.head.Geometry)
+	}
+}

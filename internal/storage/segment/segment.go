@@ -48,6 +48,7 @@ type segment struct {
 	omittedBy   int64              // the first flush whose manifest lacks the segment; 0 while it is listed
 	warned      bool               // a warning about timestamps in the future has been logged
 	writtenBack int64              // bytes that need no writeback any more
+	trimmedTo   int64              // no batch ends below this offset (trim.go)
 }
 
 // newSegment returns the segment that a row describes. It opens no file.
