@@ -156,6 +156,7 @@ var folders = []folder{
 		"serde":    nil,
 	}},
 	{"service", map[string][]string{
+		"erasure":   nil,
 		"reconcile": nil,
 		"recovery":  nil,
 		"tier":      nil,

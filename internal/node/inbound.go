@@ -92,6 +92,7 @@ func (c *Core) registerCalls() {
 	c.Registry.Register(c.calls)
 	c.Recovery.Register(c.calls)
 	c.Links.Register(c.calls)
+	c.newErasures().Register(c.calls)
 	c.remote.Register(c.calls)
 	c.tiers.register(c.calls, c.cfg.ID())
 }

@@ -32,6 +32,7 @@ func (c *Core) notes() []adminapi.Note {
 	notes = append(notes, keytabNotes(c.env.Kerberos)...)
 	notes = append(notes, rotationNotes(c.broker.Guard().Users())...)
 	notes = append(notes, c.remoteNotes()...)
+	notes = append(notes, c.erasureNotes()...)
 	return append(notes, policyNotes(c.policies.Reports())...)
 }
 

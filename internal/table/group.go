@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 )
 
@@ -22,7 +23,7 @@ const (
 	// GroupPrefixProperty is the table property with the text that precedes the table's name in its consumer group's name.
 	GroupPrefixProperty = "chronik.group-prefix"
 	// DefaultGroupPrefix applies if that property is missing or empty.
-	DefaultGroupPrefix = "table-"
+	DefaultGroupPrefix = adminapi.TableGroupPrefix
 )
 
 // groupSuffixProperty is the table property with the text that follows the table's name in its group's name. A writer

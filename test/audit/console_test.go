@@ -58,6 +58,8 @@ func (c *cluster) useConsole(m *member) {
 	c.useGroupPages(m, topic)
 	c.confirm(m, "/topic/trim", "before=4&name="+topic, audit.RecordsDeleted, "topic="+topic+" new=0:4")
 
+	c.eraseKey(m)
+
 	c.openTransaction(m, "stuck", c.newTopic())
 	c.confirm(m, "/transaction/abort", "id=stuck", audit.TransactionFenced, "transactional_id=stuck")
 

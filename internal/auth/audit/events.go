@@ -30,6 +30,7 @@ const (
 	TopicsDeleted      Event = "topics were deleted"
 	TopicsGrown        Event = "topics have more partitions"
 	RecordsDeleted     Event = "records were deleted"
+	ErasureBegun       Event = "an erasure was begun"
 	ReplicasReassigned Event = "a reassignment was changed"
 	UncleanElection    Event = "an unclean leader election was run"
 )

@@ -8,6 +8,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		AbandonTag:     audit.Logs(audit.DirectoryAbandoned),
 		BucketTag:      audit.Logs(audit.BackupCommand),
 		DiagnosticsTag: audit.Logs(audit.FileCollected),
+		ErasureTag:     audit.Logs(audit.ErasureBegun),
 		LinksTag:       audit.Logs(audit.LinkCommand),
 		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
 		SkipTag:        audit.Logs(audit.MemberRemoved),

@@ -43,6 +43,9 @@ const (
 	// DiagnosticsTag has a DiagnosticsQuery in DescribeCluster, and a Diagnostics in the response.
 	DiagnosticsTag uint32 = 0x63_6867
 
+	// ErasureTag has an ErasureQuery in DescribeCluster, and an ErasureStatus in the response.
+	ErasureTag uint32 = 0x63_6845
+
 	// HealthTag is empty in DescribeCluster, and has a Health in the response.
 	HealthTag uint32 = 0x63_6868
 

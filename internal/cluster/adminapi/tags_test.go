@@ -23,6 +23,7 @@ var pinned = map[uint32]byte{
 
 	PasswordChangeTag: 'V', ConnectionsTag: 'O',
 	RevocationsTag: 'X',
+	ErasureTag:     'E',
 
 	// These are no admin protocol, but their numbers are taken.
 	0x63_6872: 'r', // a topic's id in a request that a node forwards

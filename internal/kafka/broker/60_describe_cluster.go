@@ -56,6 +56,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	b.describePolicies(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeRevocations(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeletions(rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeErasure(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeCaller(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.health.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeadLetters(rc, &req.UnknownTags, &resp.UnknownTags)

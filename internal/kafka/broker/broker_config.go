@@ -36,6 +36,8 @@ type Storage struct {
 	DownloadWait func() time.Duration
 	// Links handles queries and commands about cluster links. It may be nil.
 	Links Links
+	// Erasures may be nil.
+	Erasures Erasures
 	// Policies handles queries and commands about topic policies. It may be nil.
 	Policies Policies
 	// RealThreads is false in the simulator, where disk reads are not counted for clients.

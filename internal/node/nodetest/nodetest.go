@@ -25,6 +25,17 @@ const bound = 90 * time.Second
 // node.
 func Start(t testing.TB, size int, console func(*node.Node) node.Console, edit ...func(*config.Node)) []*node.Node {
 	t.Helper()
+	var disks []*vfs.Mem
+	for i := range uint64(size) {
+		disks = append(disks, vfs.NewMem(i+1))
+	}
+	return StartOn(t, disks, console, edit...)
+}
+
+// StartOn is Start with a node on each of the disks.
+func StartOn(t testing.TB, disks []*vfs.Mem, console func(*node.Node) node.Console, edit ...func(*config.Node)) []*node.Node {
+	t.Helper()
+	size := len(disks)
 	ports, err := freeport.Ports(size)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +80,7 @@ func Start(t testing.TB, size int, console func(*node.Node) node.Console, edit .
 		if err := cfg.Validate(); err != nil {
 			t.Fatal(err)
 		}
-		n, err := node.Open(node.Options{Config: cfg, FS: vfs.NewMem(uint64(p.ID)), Logger: slog.New(slog.DiscardHandler), Console: console})
+		n, err := node.Open(node.Options{Config: cfg, FS: disks[p.ID-1], Logger: slog.New(slog.DiscardHandler), Console: console})
 		if err != nil {
 			t.Fatal(err)
 		}

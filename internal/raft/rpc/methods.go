@@ -70,6 +70,8 @@ const (
 	MethodRefreshLogin uint16 = 0x0e42
 	// MethodNextRecords asks the leader of partitions whether records wait at offsets that groups have committed.
 	MethodNextRecords uint16 = 0x0e50
+	// MethodErase asks a node how far its replicas have come with an erasure (package erasure).
+	MethodErase uint16 = 0x1150
 	// MethodTier carries a tier.Request.
 	MethodTier uint16 = 0x1200
 	// MethodBackup carries a backup.Request.

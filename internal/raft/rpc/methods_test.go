@@ -34,6 +34,7 @@ var pinned = map[uint16]uint16{
 	MethodHistory:           0x0e40,
 	MethodDiagnostics:       0x0e41,
 	MethodRefreshLogin:      0x0e42,
+	MethodErase:             0x1150,
 	MethodTier:              0x1200,
 	MethodBackup:            0x1201,
 	MethodMoment:            0x1202,

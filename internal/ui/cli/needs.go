@@ -82,6 +82,7 @@ var commandNeeds = map[string][]need{
 	"topic alter":    {onTopic(auth.AlterConfigs, arguments)},
 	"topic grow":     {onTopic(auth.Alter, arguments)},
 	"topic trim":     {onTopic(auth.Delete, arguments)},
+	"topic erase":    {onTopic(auth.Delete, arguments), onTopic(auth.Read, arguments), onTopic(auth.Write, arguments)},
 	"topic delete":   {onTopic(auth.Delete, arguments)},
 	"topic restore":  {onCluster(auth.Alter)},
 

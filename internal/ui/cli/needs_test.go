@@ -144,6 +144,7 @@ func TestAMemberWithTheManualsGrants(t *testing.T) {
 		lacks("topic alter payments-orders --set retention.ms=2d", "alter-configs --topic payments-orders"),
 		lacks("topic grow payments-orders -p 3 --execute", "alter --topic payments-orders"),
 		lacks("topic trim payments-orders --before end --execute", "delete --topic payments-orders"),
+		lacks("topic erase payments-orders --key k", "delete --topic payments-orders"),
 		lacks("topic delete payments-orders --execute", "delete --topic payments-orders"),
 		lacks("config alter group:payments-jobs --set share.auto.offset.reset=earliest", "alter-configs --group payments-jobs"),
 		lacks("schema compatibility payments-orders-value --set NONE REGISTRY", "alter-configs --topic _schemas/payments-orders-value"),

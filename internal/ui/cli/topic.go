@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/recordcmd"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -25,6 +26,7 @@ func topicCommand() *cobra.Command {
 	o := &session.Options{}
 	cmd := session.AddFlags(&cobra.Command{Use: "topic", Short: "Create, describe, alter and delete topics"}, o)
 	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o), topicRestore(o))
+	cmd.AddCommand(recordcmd.EraseCommand(o))
 	return cmd
 }
 

@@ -75,6 +75,7 @@ func (c *Console) changeRoutes() {
 
 	confirmed(c, "/topic/grow", audit.Logs(audit.TopicsGrown), growForm)
 	confirmed(c, "/topic/trim", audit.Logs(audit.RecordsDeleted), trimForm)
+	confirmed(c, "/topic/erase", audit.Logs(audit.ErasureBegun), eraseForm)
 	confirmed(c, "/topic/delete", audit.Logs(audit.TopicsDeleted), topicDeletionForm)
 	confirmed(c, "/setting/change", audit.Logs(audit.ConfigChanged), configForm)
 	confirmed(c, "/policy/change", audit.Logs(audit.PolicySet), policyChangeForm)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/config/charset"
 )
@@ -65,7 +66,7 @@ func (p properties) settings() (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &settings{source: p, servers: servers, clientID: cmp.Or(p.get("client.id"), "chronik-link")}
+	s := &settings{source: p, servers: servers, clientID: cmp.Or(p.get("client.id"), adminapi.LinkClient)}
 	if len(s.clientID) > 1000 {
 		return nil, errors.New("client.id is too long")
 	}
