@@ -35,12 +35,17 @@ type pace struct {
 	smallAt time.Time // when a small write last passed others
 	peak    atomic.Pointer[backlog]
 
+	extentTimes extentTimes
+
 	// These fields describe the last group commit.
 	began  time.Time // changed under Log.mu
 	writes int
 	bytes  int64
 	waited time.Duration // by its oldest write, before it began
 	slow   bool          // it took much longer than a sync
+	// extents is how many it has written to, and growing says that it took nothing, because all pieces wait to grow.
+	extents int
+	growing bool
 }
 
 // backlog is how long postponed writes had waited at some time.
@@ -81,6 +86,7 @@ func (p *pace) begin(now time.Time, items, left []*item) {
 	p.waited = longestWait(items, now)
 	p.writes = len(items)
 	p.bytes = bytesOf(items)
+	p.growing = len(items) == 0 && len(left) > 0
 
 	if len(left) > 0 {
 		faded, _ := p.backlog(now)
@@ -95,6 +101,7 @@ func (p *pace) ended(now time.Time, sync time.Duration) {
 
 	p.slow = took > target/2
 	p.budget = nextBudget(p.budget, p.bytes, took, target)
+	p.extentTimes.add(took, p.extents)
 }
 
 // pause returns how long the writer waits before the next commit, for which writes are queued. sync is the latency of a
@@ -103,6 +110,9 @@ func (p *pace) ended(now time.Time, sync time.Duration) {
 // Many small writes would keep a slow disk busy without a break, and use up the IOPS that flushes need. With the pause
 // there are a third fewer commits. A few clients that each wait for their write get no pause.
 func (p *pace) pause(now time.Time, sync time.Duration) time.Duration {
+	if p.growing {
+		return longestPause
+	}
 	if sync < quickSync || p.writes < manyWrites || p.bytes >= smallSync {
 		return 0
 	}
@@ -157,7 +167,9 @@ func (l *Log) takeQueued(carry []carried) []*item {
 		}
 	}
 
-	l.committingSince.Store(new(l.wr.pace.stalledSince(items[0])))
+	if len(items) > 0 {
+		l.committingSince.Store(new(l.wr.pace.stalledSince(items[0])))
+	}
 	l.wr.pace.begin(now, items, l.queue)
 	return items
 }
@@ -176,9 +188,11 @@ func (l *Log) commitLimit(now time.Time) commitLimit {
 		extents:    l.opt.Limits.CommitExtents * extentsFactor,
 		smallFirst: p.slow,
 		stretch:    1,
+		growth:     l.growth(now),
 	}
 	if now.Sub(p.smallAt) >= paceMemory {
 		limit.stretch = bulkOnly
+		limit.stretchedExtents = bulkOnly * l.opt.Limits.CommitExtents
 	}
 	return limit
 }

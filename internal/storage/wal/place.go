@@ -161,6 +161,7 @@ func (l *Log) placeEntries(items []*item) error {
 	}
 
 	w.extents.write()
+	w.pace.extents = len(w.extents.written)
 
 	for _, x := range w.extents.written {
 		if errors.Is(x.err, syscall.ENOSPC) {

@@ -6,6 +6,7 @@ import "slices"
 //
 //   - Topics with a small backlog pass, and so do votes and other writes without entries that ask for a sync.
 //   - The other topics are served in rotation. Within a topic, the group that has waited longest writes its backlog.
+//   - While IOPS are short, small pieces for extents skip their turns (pieces.go).
 //
 // So a backlog grows into large pieces, which are worth an extent, while a quiet topic waits for one commit. Writes of
 // different groups overtake each other, but those of one group never do.
@@ -20,9 +21,12 @@ type flow struct {
 type commitLimit struct {
 	bytes   int64
 	extents int
-	stretch int // multiplies both if a single topic is writing
+	stretch int // multiplies bytes if a single topic is writing
+	// stretchedExtents replaces extents then, if it is larger.
+	stretchedExtents int
 	// smallFirst gives the writes that pass a commit of their own, because a sync costs little beside a full commit.
 	smallFirst bool
+	growth     growth
 }
 
 // smallShare is the part of commitLimit.bytes up to which a topic's backlog is small.
@@ -65,7 +69,8 @@ func (it *item) urgent() bool {
 }
 
 // split divides the queued items between the next group commit and later ones, and keeps their order. The commit takes
-// all items of the groups that it carries forward. now shares the array of items, and is not empty.
+// all items of the groups that it carries forward. now shares the array of items. It is empty only if all
+// pieces wait to grow.
 func (t *turns) split(items []*item, limit commitLimit, carry []carried) (now, later []*item) {
 	if limit.holds(items) {
 		*t = turns{}
@@ -83,8 +88,9 @@ func (t *turns) split(items []*item, limit commitLimit, carry []carried) (now, l
 	t.passed = t.passSmall(flows, limit)
 	if !t.passed && len(t.rotation) == 1 && !t.rotation[0].catchUp {
 		limit.bytes *= int64(limit.stretch)
-		limit.extents *= limit.stretch
+		limit.extents = max(limit.extents, limit.stretchedExtents)
 	}
+	t.skipGrowing(flows, limit.growth)
 
 	t.smallOnly = t.passed && limit.smallFirst && !t.smallOnly
 	if !t.smallOnly {
@@ -184,6 +190,16 @@ func (t *turns) passSmall(flows map[flow]*flowQueue, limit commitLimit) (passed 
 		return true
 	})
 	return passed
+}
+
+// skipGrowing leaves out the groups whose pieces wait to grow. A catch-up sets the size of its own writes.
+func (t *turns) skipGrowing(flows map[flow]*flowQueue, rule growth) {
+	t.rotation = slices.DeleteFunc(t.rotation, func(name flow) bool {
+		if !name.catchUp {
+			rule.removeGrowing(flows[name])
+		}
+		return len(flows[name].groups) == 0
+	})
 }
 
 // serve gives turns until the commit is full.
