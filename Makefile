@@ -22,11 +22,11 @@ check-protocol: ## also after a change of Kafka's APIs: Kafka's recorded respons
 	test/suite answers some-races
 
 docs: ## regenerate the generated pages in docs/
-	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli ./test/ci -run TestDocs -count=1
+	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli ./test/support/ci -run TestDocs -count=1
 
 SITE_TOOLS ?= $(HOME)/.cache/chronik-site
 site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.15)
-	bash test/venv.sh "$(SITE_TOOLS)" deploy/site/requirements.txt
+	bash test/support/venv.sh "$(SITE_TOOLS)" deploy/site/requirements.txt
 	"$(SITE_TOOLS)/bin/python" deploy/site/build.py
 
 ##@ The suites of test/suites.txt
@@ -67,7 +67,7 @@ proto: ## regenerate protobuf code (needs protoc)
 	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/raft/transport/... ./internal/cluster/controller/...
 
 console-pictures: ## the console screenshots in README and docs/ (needs Chromium)
-	CHRONIK_PICTURES=$(CURDIR)/docs sh test/console/run.sh $(GO) test ./test/console -run TestPictures -count=1
+	CHRONIK_PICTURES=$(CURDIR)/docs sh test/features/console/run.sh $(GO) test ./test/features/console -run TestPictures -count=1
 
 fmt-check: ## fails if gofmt would change a file
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }

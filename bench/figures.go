@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // figure is something that a workload has measured.

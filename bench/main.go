@@ -27,8 +27,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/harness"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 // bench runs a workload on a cluster.

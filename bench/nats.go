@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // nats makes clusters of NATS JetStream with the program in ./nats. It is a module of its own,

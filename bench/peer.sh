@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Consumer groups of Chronik beside Apache Kafka's: the same client, machine and hour, three nodes each, one cluster at a time, in turns.
 #   peer.sh [ROUNDS]    default 2; DURATION of commits (8s); MEMBERS=1 measures 10,000 members' heartbeats too
-# Kafka needs Java 25 and Maven; see test/kafka/kafka.sh. Its commits are in memory on all replicas when they are acknowledged (its
+# Kafka needs Java 25 and Maven; see test/support/kafka/kafka.sh. Its commits are in memory on all replicas when they are acknowledged (its
 # default), Chronik's are fsynced on a majority. Its brokers are warmed by WARMUP (20s) of commits that do not count, Chronik's start new
 # for each workload.
 set -euo pipefail
@@ -26,5 +26,5 @@ fi
 for round in $(seq "${1:-2}"); do
   echo "round $round"
   (cd "$root" && run Chronik -server-flags "$limits")
-  KAFKA_HEAP=1g bash "$root/test/kafka/kafka.sh" with bash "$here/peer.sh" kafka
+  KAFKA_HEAP=1g bash "$root/test/support/kafka/kafka.sh" with bash "$here/peer.sh" kafka
 done

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 // row is a line of compare's table: a workload with flags.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // system is one of the systems that compare measures: a way to make clusters of three servers, and
@@ -194,7 +194,7 @@ socket.send.buffer.bytes=-1
 replica.socket.receive.buffer.bytes=-1
 `
 
-// kafka makes clusters of Apache Kafka with test/kafka/kafka.sh, which gets its jars from the Maven
+// kafka makes clusters of Apache Kafka with test/support/kafka/kafka.sh, which gets its jars from the Maven
 // registry.
 func kafka(overTLS bool) *system {
 	s := &system{name: "Kafka", column: theirs, tls: overTLS, ready: awaitBrokers}

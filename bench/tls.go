@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // user is the login of all clients.

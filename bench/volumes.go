@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/harness"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 // volumes has a simulated cloud volume for each node of a cluster, in the nodes' order. It is empty on the machine's

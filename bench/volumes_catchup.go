@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 func (b *bench) quietBesideCatchUp(ctx context.Context) error {

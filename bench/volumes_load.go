@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/harness"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 // A workload on volumes sets up without limits, and then measures a window in the middle of an uninterrupted load. A

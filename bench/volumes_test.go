@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/test/volume"
+	"github.com/chronik-go/chronik/test/support/volume"
 )
 
 func TestRowsGetTheirVolumeTypes(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 func (b *bench) start(ctx context.Context) error {

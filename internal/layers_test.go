@@ -524,7 +524,7 @@ func TestPlantedImportsAreFound(t *testing.T) {
 		{"internal/storage/record/r_test.go", "internal/storage/segment", ""},
 		{"internal/storage/wal/testdata/x.go", "internal/node", ""},
 		{"cmd/chronik/main.go", "internal/ui/cli", ""},
-		{"test/cluster/c_test.go", "internal/storage/wal", ""},
+		{"test/faults/cluster/c_test.go", "internal/storage/wal", ""},
 		{"chronik.go", "internal/node", ""},
 		{"hello/main.go", ".", ""},
 		{"hello/main_test.go", "chroniktest", ""},

@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // These paths are relative to the top of the checkout.
 const (
-	kafkaScript  = "test/kafka/kafka.sh"
-	pythonScript = "test/clients/python/install-and-run.sh"
+	kafkaScript  = "test/support/kafka/kafka.sh"
+	pythonScript = "test/kafka/clients/python/install-and-run.sh"
 )
 
 const pythonClient = "confluent-kafka-python"

@@ -24,7 +24,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/support/harness"
 )
 
 // table is a set of measurements with the same columns.

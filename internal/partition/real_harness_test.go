@@ -28,7 +28,7 @@ import (
 
 // patience bounds every wait of the tests with real parts. It is long, because with the race
 // detector on a busy machine a cluster may take a minute for what usually takes a second. It is
-// shorter than the time that test/mutants gives a test.
+// shorter than the time that test/faults/mutants gives a test.
 const patience = 100 * time.Second
 
 // realCluster is a cluster of nodes, each with its own log, raft service and manager, which run on

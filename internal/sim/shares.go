@@ -10,7 +10,7 @@ import (
 )
 
 // firstShareSeed is the lowest seed that may have a share or streams group. Mutants of other
-// areas (test/mutants) depend on the exact runs of the seeds below it.
+// areas (test/faults/mutants) depend on the exact runs of the seeds below it.
 const firstShareSeed = 18
 
 // startShares adds a share group to a cluster whose nodes have not started yet.

@@ -2,7 +2,7 @@
 // authentications are in package auth, whose Audit writes both kinds of entries to one log.
 //
 // Every Kafka API, every tag of the admin protocol and every HTTP route has a Declaration, which names the events that it
-// logs, or says why it logs none. The tests in test/audit cause each declared event, and look for its entry.
+// logs, or says why it logs none. The tests in test/features/audit cause each declared event, and look for its entry.
 //
 // The node that authorizes a request logs it. That node knows the user and the client's address, and a node to which it
 // forwards the request logs nothing. Before it acts, it announces the request with a durable entry, so a crash can lose

@@ -22,7 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// test/audit checks that the declared events are logged.
+// test/features/audit checks that the declared events are logged.
 func TestEveryAPIDeclaresItsAuditEntries(t *testing.T) {
 	losesNothing := []kmsg.Key{kmsg.AlterReplicaLogDirs, kmsg.ElectLeaders, kmsg.UpdateFeatures}
 	for a := range served() {

@@ -17,7 +17,7 @@ import (
 // The tests of this file run three services that are connected by the real transport on loopback
 // sockets. The logs are on disks in memory, and each worker has its goroutine.
 
-const patience = 100 * time.Second // for one condition; it must be shorter than the time that test/mutants gives a test
+const patience = 100 * time.Second // for one condition; it must be shorter than the time that test/faults/mutants gives a test
 
 func TestThreeNodeElectionOverNetwork(t *testing.T) {
 	t.Parallel()

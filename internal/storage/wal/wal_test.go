@@ -189,7 +189,7 @@ func TestStartedLogFinishesEveryWrite(t *testing.T) {
 			}
 		})
 	}
-	const patience = 100 * time.Second // for one write; it must be shorter than the time that test/mutants gives a test
+	const patience = 100 * time.Second // for one write; it must be shorter than the time that test/faults/mutants gives a test
 	for i := range groups * writes {
 		select {
 		case err := <-errs:

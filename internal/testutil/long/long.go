@@ -1,6 +1,6 @@
 // Package long separates quick tests from slow ones. A plain "go test ./..." skips the slow ones.
 // With CHRONIK_LONG=1 they run too, and others run more iterations. "make suite NAME=long" runs only these two
-// kinds, which test/longtests finds by their use of this package.
+// kinds, which test/support/longtests finds by their use of this package.
 package long
 
 import (

@@ -30,7 +30,7 @@ var kafkaClasses = map[string]string{
 
 // kafkasMain is Main with Kafka's own tools.
 func kafkasMain(name string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	cmd := exec.Command("bash", append([]string{"../../../test/kafka/kafka.sh", "tool", kafkaClasses[name]}, args...)...)
+	cmd := exec.Command("bash", append([]string{"../../../test/support/kafka/kafka.sh", "tool", kafkaClasses[name]}, args...)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stderr
 	_ = cmd.Run() // The exit code is -1 if it did not start.
 	return cmd.ProcessState.ExitCode()
