@@ -10,7 +10,7 @@ import (
 // Words are counted as by wc -w. To make room, cut repetition and narration, never a limit or a reason.
 const (
 	maxReleaseWords = 800
-	maxManualWords  = 84_000
+	maxManualWords  = 61_800
 )
 
 func TestEachReleaseHasAShortChangelog(t *testing.T) {
