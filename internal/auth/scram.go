@@ -139,13 +139,13 @@ type SCRAM struct {
 	users     func() *Users
 	nonce     func() string
 
-	user       string
-	account    *Account    // nil until the client has authenticated
-	credential *Credential // the one whose salt the client was told, which may be a decoy
-	gs2        string
-	authText   string    // the text that both sides sign, without the end of the last message
-	nonces     [2]string // valid in the client's final message: both sides' nonces, alone or after the client's own
-	step       int
+	user     string
+	account  *Account // nil until the client has authenticated
+	told     password // the one whose salt the client was told; a decoy has no account
+	gs2      string
+	authText string    // the text that both sides sign, without the end of the last message
+	nonces   [2]string // valid in the client's final message: both sides' nonces, alone or after the client's own
+	step     int
 }
 
 // NewSCRAM begins an authentication. users returns the present users.
@@ -208,15 +208,15 @@ func (s *SCRAM) first(message string) ([]byte, error) {
 		}
 	}
 	users := s.users()
-	s.user, s.credential = user, users.Credential(user, s.mechanism)
-	if s.credential == nil {
-		s.credential = users.decoy(user, s.mechanism)
+	s.user, s.told = user, password{users.Credential(user, s.mechanism), users.Account(user)}
+	if s.told.Credential == nil {
+		s.told = password{Credential: users.decoy(user, s.mechanism)}
 	}
 	s.gs2 = binding + "," + authzid + ","
 	theirs := fields[1][len("r="):]
 	both := theirs + s.nonce()
 	s.nonces = [...]string{both, theirs + both} // librdkafka before 2.6.1 sends the second one
-	answer := fmt.Sprintf("r=%s,s=%s,i=%d", both, base64.StdEncoding.EncodeToString(s.credential.Salt), s.credential.Iterations)
+	answer := fmt.Sprintf("r=%s,s=%s,i=%d", both, base64.StdEncoding.EncodeToString(s.told.Salt), s.told.Iterations)
 	s.authText = bare + "," + answer + ","
 	return []byte(answer), nil
 }
@@ -238,14 +238,8 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it does not belong to the first one", errSCRAM)
 	}
 	text := s.authText + without
-	// Only the passwords that are valid now count. A decoy takes the same time, and matches no proof.
-	valid := s.users().passwords(s.user, s.mechanism)
-	if valid == nil {
-		valid = []password{{Credential: s.credential}}
-	}
-
 	key := make([]byte, len(proof))
-	for _, p := range valid {
+	for _, p := range s.validPasswords() {
 		subtle.XORBytes(key, proof, s.mechanism.mac(p.StoredKey, text))
 		if p.provenBy(s.mechanism, key) && p.account != nil {
 			s.account = p.account
@@ -253,6 +247,17 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 		}
 	}
 	return nil, ErrCredentials
+}
+
+// validPasswords returns the passwords that the client may prove now. Like an open connection, the exchange lasts as long as
+// its account, so it survives a new salt from Kafka's API. A decoy takes the same time, and matches no proof.
+func (s *SCRAM) validPasswords() []password {
+	users := s.users()
+	_, rotating := users.Rotation(s.user)
+	if s.told.account == nil || s.told.account == users.Account(s.user) && !rotating {
+		return []password{s.told}
+	}
+	return users.passwords(s.user, s.mechanism)
 }
 
 // saslName decodes a name, in which =2C stands for a comma and =3D for an equals sign.

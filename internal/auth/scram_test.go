@@ -80,6 +80,19 @@ func TestSCRAMRefusesAPasswordThatHasChangedMeanwhile(t *testing.T) {
 	}
 }
 
+// Kafka's API may set the same password with a new salt. Java clients do not retry a failed authentication.
+func TestOnlyAReplacementFailsAnAuthenticationThatIsUnderWay(t *testing.T) {
+	first := usersOf(t, SCRAM256, "alice", "same")
+	resalted := first.With(nil, UserChange{"alice", SCRAM256, usersOf(t, SCRAM256, "alice", "same").Credential("alice", SCRAM256)})
+	for later, want := range map[*Users]error{resalted: nil, resalted.WithNewAccounts("alice"): ErrCredentials} {
+		next := first
+		server := NewSCRAM(SCRAM256, func() (now *Users) { now, next = next, later; return now })
+		if _, err := converse(t, scram.Auth{User: "alice", Pass: "same"}.AsSha256Mechanism(), server); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
 func TestUnknownUsersGetTheSameSaltEachTime(t *testing.T) {
 	users := usersOf(t, SCRAM256, "alice", "x")
 	salt := func(u *Users, name string) string {
