@@ -85,10 +85,10 @@ func (u *userChanges) changePassword(asked *controllerpb.AskChangeUsers_Password
 	return bytes, nil
 }
 
-// checkNotRotating rejects a credential from Kafka's API while its user has two passwords. Its new salt would lock out the
-// clients of the old password, even if an operator has only set the same password again.
-func (u *userChanges) checkNotRotating(user string) *Error {
-	if _, running := u.users().Rotation(user); !running {
+// checkUnchanged checks a credential from Kafka's API for a user with two passwords. It rejects any that the user does not
+// have already, because a new salt would lock out the clients of the old password.
+func (u *userChanges) checkUnchanged(c auth.UserChange) *Error {
+	if u.users().HasStoredKey(c.User, c.Mechanism, c.Credential.StoredKey) {
 		return nil
 	}
 	return reject(ErrInvalidRequest, "the user's password is being rotated: run chronik user end-rotation first, "+

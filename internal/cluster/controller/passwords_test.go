@@ -33,7 +33,10 @@ func TestOnlyARotationIsStoredAndPreventsADowngrade(t *testing.T) {
 	rotate.Until = time.Date(2999, 1, 1, 0, 0, 0, 0, time.UTC)
 	wantErr(t, "a rotation", c.ChangePassword(ctx, rotate, false).Err, nil)
 	wantErr(t, "the rotation again", c.ChangePassword(ctx, rotate, false).Err, nil)
-	wantErr(t, "Kafka's API", c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("second"))})[0].Err, ErrInvalidRequest)
+	wantErr(t, "Kafka's API", c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("third"))})[0].Err, ErrInvalidRequest)
+	for _, password := range []string{"first", "second"} { // Strimzi keeps its salt until it restarts.
+		wantErr(t, "the same credential again", c.ChangeUsers(ctx, []auth.UserChange{user("a", credential(password))})[0].Err, nil)
+	}
 	wantErr(t, "another user", c.ChangeUsers(ctx, []auth.UserChange{user("b", credential("x"))})[0].Err, nil)
 
 	img, err := DecodeImage(fc.encodedAll(t))

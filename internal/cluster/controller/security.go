@@ -188,8 +188,8 @@ func (u *userChanges) decide(ch *controllerpb.AskChangeUsers_Change) (bytes int,
 // set adds a credential to the command. It also removes the credentials that the new one invalidates, unless the
 // request names them.
 func (u *userChanges) set(change auth.UserChange, encoded *controllerpb.Credential) (bytes int, rejection *Error) {
-	if err := u.checkNotRotating(change.User); err != nil {
-		return 0, err
+	if _, rotating := u.users().Rotation(change.User); rotating {
+		return 0, u.checkUnchanged(change)
 	}
 	if err := u.checkLimits(change); err != nil {
 		return 0, err

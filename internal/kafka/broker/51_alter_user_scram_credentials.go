@@ -18,7 +18,7 @@ import (
 // The request carries salted passwords. A salted password is as sensitive as the password, so this node derives a
 // credential from it, and passes on nothing else. The answer comes when all live nodes know the change. A user whose
 // last credential is deleted is gone, and its connections are closed. A new credential closes none, because operators set
-// the same password again and again. It is rejected while the user's password is being rotated.
+// the same password again and again. During a rotation it is rejected, unless the user has it already.
 //
 // Unlike in Kafka, a credential that replaces another deletes the user's credential for the other
 // mechanism, which has the old password.
