@@ -205,7 +205,7 @@ func TestAnExistingClusterKeepsItsModeAndProtectsItsUsers(t *testing.T) {
 		intern.expect(intern.putUser("friend"), kerr.ClusterAuthorizationFailed)
 		intern.expect(intern.set(config.SuperUsers, "User:intern"), kerr.ClusterAuthorizationFailed)
 		intern.expect(intern.set(config.AuthorizerMode, config.AuthorizerEnforce), kerr.ClusterAuthorizationFailed)
-		intern.expect(intern.putUser("intern"), nil)
+		intern.expect(intern.putUser("intern"), kerr.ClusterAuthorizationFailed)
 		if mode == config.AuthorizerOff {
 			admin.expect(admin.set(config.AuthorizerMode, config.AuthorizerTrial), nil)
 		}

@@ -111,7 +111,7 @@ func (az *authorizer) mayAdminister(rc *request.Context) error {
 		return nil
 	}
 	return az.denyByRule(rc, auth.Alter, "Only super users, and users with an ACL that allows Alter on the cluster, "+
-		"may change ACLs and other users, even while ACLs are not enforced.")
+		"may change ACLs and users, even while ACLs are not enforced.")
 }
 
 // mayChangeUsers returns a function that checks whether the client may change a given user's credentials. A client that
@@ -125,13 +125,8 @@ func (az *authorizer) mayChangeUsers(ctx context.Context, rc *request.Context) f
 	if p == nil || p.IsSuper(rc.Who.Identity) {
 		return func(string) error { return nil }
 	}
-	if !p.Granted(rc.Who.Identity, rc.Who.Host, auth.Alter, auth.Cluster, auth.ClusterName) {
-		return func(user string) error {
-			if isOwnUser(rc, user) {
-				return nil
-			}
-			return az.mayAdminister(rc)
-		}
+	if err := az.mayAdminister(rc); err != nil {
+		return func(string) error { return err }
 	}
 
 	super := map[auth.Principal]bool{}

@@ -93,10 +93,7 @@ func (l *changeLog) passwordChange(cmd adminapi.PasswordCommand, mechanisms []au
 // present one, because its connection may rest on a stolen console session, or on a password that was changed since.
 func (b *Broker) authorizePasswordCommand(ctx context.Context, rc *request.Context, cmd adminapi.PasswordCommand) (provenKey []byte, err error) {
 	if cmd.ClientKey == nil {
-		if err := b.authorizer.mayChangeUsers(ctx, rc)(cmd.User); err != nil {
-			return nil, err
-		}
-		return nil, b.authorizer.mayAdminister(rc)
+		return nil, b.authorizer.mayChangeUsers(ctx, rc)(cmd.User)
 	}
 
 	if !isOwnUser(rc, cmd.User) || cmd.Action != auth.ReplacePassword {

@@ -66,6 +66,17 @@ func TestOnlySuperUsersChangeSuperUsers(t *testing.T) {
 	}
 }
 
+// Kafka's API has no proof of the present password. A thief could use it to undo the replacement of a leaked one.
+func TestKafkasAPIChangesNoOwnPasswordWithoutAPermission(t *testing.T) {
+	for _, mode := range []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce} {
+		f, login := governed(t, 1, "root", "billing")
+		f.set(config.AuthorizerMode, mode)
+		if got := login("billing").setPassword("billing"); got != kerr.ClusterAuthorizationFailed.Code {
+			t.Errorf("%s: error %d", mode, got)
+		}
+	}
+}
+
 // allow.everyone.if.no.acl.found opens resources, but does not allow changes of users and ACLs.
 func TestNobodyChangesUsersOrACLsForLackOfARule(t *testing.T) {
 	f, login := governed(t, 1, "root", "stranger", "operator")
