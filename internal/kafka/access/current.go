@@ -75,6 +75,16 @@ func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy,
 	return g.Policy(), nil
 }
 
+// AwaitCurrentFor is AwaitCurrent if something could be taken from a caller, which may be nil: its password, its
+// certificate, or its permissions.
+func (g *Guard) AwaitCurrentFor(ctx context.Context, who *Caller) error {
+	authenticated := who != nil && (who.HasAccount() || who.Principal != auth.Anonymous)
+	if authenticated || Enforced(g.Policy()) {
+		return g.AwaitCurrent(ctx)
+	}
+	return nil
+}
+
 // DegradedWait is how long a client waits for the controller at a node that is degraded or network-partitioned. The
 // wait is short because another node would serve the client sooner.
 const DegradedWait = 500 * time.Millisecond

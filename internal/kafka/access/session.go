@@ -66,9 +66,6 @@ func (s *Session) Caller() *Caller { return s.who }
 // LatestCaller is Caller for any goroutine.
 func (s *Session) LatestCaller() *Caller { return s.latest.Load() }
 
-// LoggedIn says whether the client has authenticated, with a password, a token or a ticket.
-func (s *Session) LoggedIn() bool { return s.user != "" }
-
 // ClosedByClient says whether the client has closed the connection. Any goroutine may call it.
 func (s *Session) ClosedByClient() bool {
 	return s.conn.Socket != nil && s.conn.Socket.ClosedByClient()

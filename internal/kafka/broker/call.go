@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/waits"
-	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -139,10 +138,8 @@ func (c *call) run(ctx context.Context) (kmsg.Response, error) {
 func (c *call) renewPolicy(ctx context.Context) error {
 	b := c.conn.broker
 	rc := &c.rc
-	if rc.Who.HasAccount() || access.Enforced(b.guard.Policy()) {
-		if err := b.guard.AwaitCurrent(ctx); err != nil {
-			return err
-		}
+	if err := b.guard.AwaitCurrentFor(ctx, rc.Who); err != nil {
+		return err
 	}
 
 	rc.Policy = b.guard.Policy()

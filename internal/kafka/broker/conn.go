@@ -167,11 +167,8 @@ func finishUnsupportedApiVersions(context.Context) ([]payload.Part, func(), erro
 // checkSession returns an error if the client's session does not allow another request. If users or ACLs matter, it
 // first waits until this node's metadata is recent enough to show that they have been revoked.
 func (c *conn) checkSession(ctx context.Context, key int16) error {
-	guard := c.broker.guard
-	if c.session.LoggedIn() || access.Enforced(guard.Policy()) {
-		if err := guard.AwaitCurrent(ctx); err != nil {
-			return err
-		}
+	if err := c.broker.guard.AwaitCurrentFor(ctx, c.session.Caller()); err != nil {
+		return err
 	}
 	return c.session.Check(ctx, key)
 }

@@ -37,7 +37,7 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		return nil, err
 	}
 
-	if as.User != "" { // only this node can tell whether the console session has ended
+	if as.Name() != "" { // Only this node can tell whether the session has ended, or the certificate was revoked.
 		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return nil, err
 		}

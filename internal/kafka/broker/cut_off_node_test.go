@@ -79,6 +79,36 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	poll.Until(t, time.Minute, "the node serves again", served)
 }
 
+// A certificate may have been revoked, whether or not ACLs are enforced.
+func TestACutOffNodeServesNoCertificate(t *testing.T) {
+	var cut atomic.Bool
+	clk := &skippingClock{}
+	f := newFleet(t, 2, func(id int32, c *Config) {
+		c.Clock, c.PermissionAge = clk, time.Minute
+		c.Confirm = func(context.Context) error {
+			if id == 1 && cut.Load() {
+				return context.DeadlineExceeded
+			}
+			return nil
+		}
+	})
+	frame := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 7)
+	want := func(certificate string, served bool) {
+		t.Helper()
+		for node := range f.nodes {
+			if _, err := f.nodes[1].b.AnswerConsole(t.Context(), node, auth.Connection{Certificate: certificate}, frame[4:]); (err == nil) != served {
+				t.Errorf("the client %q gets %v from node %d", certificate, err, node)
+			}
+		}
+	}
+
+	want("CN=bob", true)
+	cut.Store(true)
+	clk.skipped.Add(int64(time.Minute))
+	want("CN=bob", false)
+	want("", true)
+}
+
 // skippingClock is the system's clock, whose reading can be moved forward.
 type skippingClock struct {
 	clock.System

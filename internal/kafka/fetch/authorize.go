@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // authorize gives a read its permit, or excludes it if the client may not read the partition. A missing topic is
@@ -63,15 +62,9 @@ func (op *fetchOp) reauthorize(ctx context.Context) {
 // checkClient returns the error for all partitions if the client may read nothing here. It may wait for the latest
 // metadata.
 func (op *fetchOp) checkClient(ctx context.Context) *kerr.Error {
-	hasAccount := op.rc.Who != nil && op.rc.Who.HasAccount()
-	if access.Enforced(op.env.Guard.Policy()) || hasAccount {
-		err := op.env.Guard.AwaitCurrent(ctx)
-		if err != nil {
-			return kerr.NotLeaderForPartition
-		}
-	}
-
 	switch {
+	case op.env.Guard.AwaitCurrentFor(ctx, op.rc.Who) != nil:
+		return kerr.NotLeaderForPartition
 	case op.env.Guard.Deleted(op.rc.Who):
 		return kerr.TopicAuthorizationFailed // The next request ends the connection.
 	case op.env.Guard.CheckAccount(op.rc.Who) != nil:

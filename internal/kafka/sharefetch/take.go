@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
-	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -129,7 +128,7 @@ func (t *shareTake) allowed(ctx context.Context) bool {
 		return false
 	case rc.FromPeer:
 		return true
-	case (access.Enforced(rc.Policy) || rc.Who.HasAccount()) && e.env.Guard.AwaitCurrent(ctx) != nil:
+	case e.env.Guard.AwaitCurrentFor(ctx, rc.Who) != nil:
 		return false
 	}
 	return e.env.Guard.Policy() == rc.Policy && e.env.Guard.CheckAccount(rc.Who) == nil

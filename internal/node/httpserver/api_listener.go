@@ -79,7 +79,9 @@ func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 		}
 		return nil, nil, &refusal{http.StatusForbidden, why}
 	}
-	policy, err := d.Policy(r.Context(), r.Header.Get("Authorization") != "")
+	secure := secureOf(r)
+	hasCertificate := secure != nil && len(secure.ConnectionState().PeerCertificates) > 0
+	policy, err := d.Policy(r.Context(), hasCertificate || r.Header.Get("Authorization") != "")
 	if err != nil {
 		return nil, nil, &refusal{http.StatusServiceUnavailable, err.Error()}
 	}
