@@ -55,6 +55,18 @@ func (u *Users) Rotating() (names []string) {
 	return names
 }
 
+// HasOldPasswords reports whether any credential has the keys of an old password, even of one that has ended.
+func (u *Users) HasOldPasswords() bool {
+	for name := range u.Unsorted() {
+		for _, c := range u.of(name) {
+			if c.Old != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // OldAccount returns the account of a user's old password while that is valid, and otherwise nil.
 func (u *Users) OldAccount(name string) *Account {
 	if _, running := u.Rotation(name); !running {

@@ -6,6 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // UseBucket records that the cluster has claimed its object storage location. It may be called on any node.
@@ -18,8 +19,30 @@ func (c *Controller) UseBucket(ctx context.Context, image []byte) error {
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_UseBucket{UseBucket: ask}})
 }
 
-func useBucket(op *controllerpb.UseBucket) *controllerpb.Command {
-	return &controllerpb.Command{Op: &controllerpb.Command_UseBucket{UseBucket: op}}
+func (r *round) useBucket(op *controllerpb.UseBucket) (*controllerpb.Command, *Error) {
+	if len(op.Image) > 0 && !r.builder.Bucket().Restored {
+		if err := r.checkRestoredRevocations(op.Image); err != nil {
+			return nil, err
+		}
+	}
+	return &controllerpb.Command{Op: &controllerpb.Command_UseBucket{UseBucket: op}}, nil
+}
+
+// checkRestoredRevocations rejects a backup whose revocations would disconnect nodes of this cluster. They apply to every CA.
+// Leaving them out is no option, because the old cluster's stolen certificates may be valid here.
+func (r *round) checkRestoredRevocations(image []byte) *Error {
+	if r.cfg.RevokedNodes == nil {
+		return nil
+	}
+	backup, err := DecodeImage(image)
+	if err != nil {
+		return reject(ErrInvalidRequest, "%v", err)
+	}
+
+	if revoked := r.cfg.RevokedNodes(backup.Revocations); len(revoked) > 0 {
+		return reject(ErrPolicy, "the backup revokes the certificates of the nodes %v: issue new ones with chronik cert node", revoked)
+	}
+	return nil
 }
 
 func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (corruption error) {
@@ -42,6 +65,10 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (corruption
 // restoreMetadata copies the cluster-wide settings of a backup into b, and begins the restore of b's partitions.
 func restoreMetadata(b *metadata.Builder, backup *metadata.Image) {
 	b.PutUsers(backup.Users, backup.HasFirstUsers)
+	if backup.Users.HasOldPasswords() {
+		b.RequireVersion(transport.CredentialsVersion)
+	}
+
 	b.PutACLs(backup.ACLs)
 	b.PutQuotas(backup.Quotas)
 	b.PutPolicies(backup.Policies)

@@ -160,7 +160,7 @@ func (r *round) command(d *decision, marks itemMarks) *controllerpb.Command {
 	case *controllerpb.Ask_Recover:
 		return d.recordSingle(r.advanceRecovery(w.Recover), nil)
 	case *controllerpb.Ask_UseBucket:
-		return d.recordSingle(useBucket(w.UseBucket), nil)
+		return d.recordSingle(r.useBucket(w.UseBucket))
 	}
 	return nil
 }
