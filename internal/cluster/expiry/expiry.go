@@ -65,8 +65,8 @@ func (c cluster) avoids(node int32, listener string) bool {
 	successors := 0
 	for id, other := range c.nodes {
 		_, listens := other.Endpoint(listener)
-		expires, known := c.times[id][listener]
-		if listens && (!known || expires.Sub(c.times[node][listener]) >= outlastBy) {
+		expires := c.times[id][listener] // It is zero for a node that has not reported, which may have expired too.
+		if listens && expires.Sub(c.times[node][listener]) >= outlastBy {
 			successors++
 		}
 	}

@@ -26,7 +26,7 @@ func TestWhichNodesGiveWay(t *testing.T) {
 		{"all together", "", []Times{{"A": past}, {"A": soonAfter}, {"A": past}}, []int32{0, 1, 2}, nil},
 		{"the first is renewed", "", []Times{{"A": future}, {"A": past}, {"A": past}}, []int32{1, 2}, []int32{1, 2}},
 		{"the last to expire keeps its clients", "", []Times{{"A": past}, {"A": now.Add(-time.Minute)}}, []int32{0, 1}, []int32{0}},
-		{"the others run an older release", "", []Times{{"A": past}, nil, nil}, []int32{0}, []int32{0}},
+		{"all together, and one is down or older", "", []Times{{"A": past}, {"A": soonAfter}, nil}, []int32{0, 1}, nil},
 		{"only the peer port", "", []Times{{"A": future, OtherPorts: past}, {"A": future, OtherPorts: future}}, []int32{0}, nil},
 		{"a single endpoint", metadata.ProxyMode, []Times{{"A": past}, {"A": future}}, []int32{0}, nil},
 		{"a listener of its own", "", []Times{{"A": future, "B": past}, {"A": future}}, []int32{0}, nil},
