@@ -198,9 +198,21 @@ func TestANodeWithAnExpiredCertificateGivesWayUntilItIsRenewed(t *testing.T) {
 		t.Error("a client's revocation has disconnected the node")
 	}
 
+	// A node that starts now can't connect to the expired one.
+	late := c.nodes[1]
+	if late == expiring {
+		late = c.nodes[2]
+	}
+	late.stop()
+	late.start()
+	namesIt := func() bool { return len(late.core.Load().expiry.Expired()) > 0 }
+	poll.Until(t, 20*time.Second, "the restarted node names it", namesIt)
+
 	c.ca.Renew(expiring.cfg.CertsDir, id, time.Hour, c.ca)
 	expiring.ReloadCertificates()
-	poll.Until(t, time.Minute, "the node leads again", func() bool { return len(good.core.Load().expiry.Expired()) == 0 && leads() })
+	poll.Until(t, time.Minute, "the node leads again", func() bool {
+		return len(good.core.Load().expiry.Expired()) == 0 && !namesIt() && leads()
+	})
 }
 
 func TestOnlyTheCheckRejectsACertificateWithoutTheAdvertisedHost(t *testing.T) {

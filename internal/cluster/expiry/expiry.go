@@ -1,8 +1,8 @@
 // Package expiry tracks when the TLS certificates of a cluster's nodes expire.
 //
 // The guarantee is that a node which clients reject for an expired certificate gives up its leaderships within seconds,
-// if other nodes can serve those clients, and that every node which has been connected to it knows of the expiry. A
-// renewed certificate ends both within seconds.
+// if other nodes can serve those clients, and that every node knows of the expiry while one that has been connected to it
+// keeps running. A renewed certificate ends both within seconds.
 //
 // Nodes exchange the expiry times in advance, because no new connection can be made to a node whose certificate has
 // expired. Each node then applies the same rule (findExpired) by its own trusted clock. Nothing is persisted.

@@ -59,6 +59,8 @@ type Monitor struct {
 type report struct {
 	Node  int32 `json:"node"`
 	Times Times `json:"times"`
+	// Expired has the Times of the nodes with an expired certificate, which a node that starts later can't ask.
+	Expired map[int32]Times `json:"expired,omitempty"`
 }
 
 // New returns a Monitor. It reports no expired certificate until Run is called.
@@ -76,12 +78,37 @@ func (m *Monitor) Register(mux *rpc.Mux) { m.endpoint().Register(mux) }
 
 func (m *Monitor) endpoint() rpc.Endpoint[report, report] {
 	serve := func(_ context.Context, theirs report) (report, error) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.times[theirs.Node] = theirs.Times
-		return report{m.cfg.Node, m.cfg.Own()}, nil
+		m.record(theirs)
+		return m.report(m.cfg.Own()), nil
 	}
 	return rpc.Endpoint[report, report]{Method: rpc.MethodCertificates, Node: m.cfg.Node, Peers: m.cfg.Peers, Serve: serve}
+}
+
+func (m *Monitor) report(own Times) report {
+	r := report{Node: m.cfg.Node, Times: own, Expired: map[int32]Times{}}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range m.Expired() {
+		if times, known := m.times[e.Node]; known {
+			r.Expired[e.Node] = times
+		}
+	}
+	return r
+}
+
+// record takes a peer's report. What that says of other nodes may be outdated, so it only fills gaps.
+func (m *Monitor) record(theirs report) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	m.times[theirs.Node] = theirs.Times
+	for id, times := range theirs.Expired {
+		_, known := m.times[id]
+		if !known && id != m.cfg.Node && m.cfg.Peers.PeerVersion(id) == 0 {
+			m.times[id] = times
+		}
+	}
 }
 
 // Run exchanges and checks the expiry times until ctx ends.
@@ -127,14 +154,15 @@ func (m *Monitor) duePeers(own Times) (due []int32) {
 func (m *Monitor) exchange(ctx context.Context, peer int32, own Times) {
 	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, exchangeTimeout)
 	defer cancel()
-	theirs, err := m.endpoint().Call(ctx, peer, report{m.cfg.Node, own})
+	theirs, err := m.endpoint().Call(ctx, peer, m.report(own))
 	if err != nil {
 		return // The peer stays due.
 	}
 
+	m.record(theirs)
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.times[peer] = theirs.Times
 	m.told[peer] = m.cfg.Clock.Now()
 }
 
