@@ -35,18 +35,27 @@ func (n *newPassword) read(s *session.Session) (string, error) {
 	return n.Generated, nil
 }
 
-// set makes the change that gives a user the password, and prints the result.
+// set makes the change that gives a user the password, and prints the result. It prints a generated password even if the
+// request fails, because only the response may have been lost.
 func (n *newPassword) set(ctx context.Context, s *session.Session, user string, c change.Change, do session.Consent) error {
-	if err := s.Make(ctx, c, do); err != nil {
+	plan, err := c.Plan(ctx, s.Cluster)
+	if err != nil {
 		return err
 	}
 
+	if err = s.Carry(ctx, plan, do); err != nil {
+		if sent := !plan.Executable(); !sent || n.Generated == "" {
+			return err
+		}
+		s.Warn("the change may have been made all the same: keep this password until you know")
+	}
+
 	n.User = user
-	return s.Print(n, func() {
+	return errors.Join(err, s.Print(n, func() {
 		if n.Generated != "" {
 			fmt.Fprintln(s.Out, n.Generated)
 		}
-	})
+	}))
 }
 
 // parse returns the change that replaces a user's password.
