@@ -328,6 +328,9 @@ func (l *Log) publish(items []*item) {
 		if it.deletesRecords() {
 			l.setDeadline()
 		}
+		if it.damage != nil {
+			l.wr.expiry.freeing = 0 // The group's pin no longer protects its entries. See findObstacle.
+		}
 
 		oldPin := g.written.pin
 		if it.kind == KindRemove {

@@ -371,3 +371,15 @@ func TestAPurgeTakesSecondsAndTheNextOneWaits(t *testing.T) {
 		t.Error("the last purge has not ended")
 	}
 }
+
+func TestExpiryStopsForAGroupThatBecomesCorruptMeanwhile(t *testing.T) {
+	a := newAgingLog(t, func(o *Options) { o.MaxBytes = 4 << 20 }) // No file is freed for space.
+	a.write(2, "LAST COPY", 100<<10)
+	a.write(1, "SECRET", 100)
+	a.checkpoint(1)
+	a.pass(DefaultExpireAfter + 10*time.Second) // The expired file waits for a checkpoint of group 2.
+
+	a.MarkDamaged(2, Damage{Reason: "a test"}, nil)
+	a.pass(time.Hour)
+	a.wantKept("LAST COPY")
+}
