@@ -43,6 +43,7 @@ type writer struct {
 	touched    []*counter // groups with records in the active file
 	arena      []loc      // locations of the entries in this group commit
 	scanned    pos        // the log's end when planCarry last examined all groups that need the oldest file
+	hints      int        // the checkpoints that planCarry has asked for since then
 	unreadable uint32     // the latest file in which the scrubber has found an unreadable block
 
 	// carryCredit is how many bytes may be written to carry groups forward: carryFactor for each byte of

@@ -383,3 +383,43 @@ func TestExpiryStopsForAGroupThatBecomesCorruptMeanwhile(t *testing.T) {
 	a.pass(time.Hour)
 	a.wantKept("LAST COPY")
 }
+
+func TestExpiryAsksForFewCheckpointsAtATime(t *testing.T) {
+	const groups = 640
+
+	for name, expire := range map[string]func(*agingLog){
+		"while it runs": func(a *agingLog) {
+			a.write(1, "SECRET", 100)
+			a.checkpoint(1)
+		},
+		"after a restart": func(a *agingLog) {
+			a.pass(time.Hour)
+			a.restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newAgingLog(t, func(o *Options) {
+				o.FileBytes = 2 << 20
+				o.MaxBytes = 64 << 20
+				o.Limits.SmallCarry = 1 << 10
+				o.Limits.CarryBytes = 8 << 10
+			})
+			for id := range uint64(groups) { // Every other group is too large to be carried forward.
+				a.create(10 + id)
+				a.Append(Write{Group: 10 + id, Entries: entries(2, 2, 1, 500+1000*int(id%2)), Sync: true})
+			}
+			a.work()
+			expire(a)
+
+			most := 0
+			for range erasedWithin / time.Second {
+				a.asked = 0
+				a.pass(time.Second)
+				most = max(most, a.asked)
+			}
+			if most == 0 || most > 2*groups/hintScans {
+				t.Errorf("%d checkpoints were asked for in one second", most)
+			}
+		})
+	}
+}

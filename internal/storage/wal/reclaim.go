@@ -55,6 +55,7 @@ type pressure struct {
 	// justify marking a group as corrupt if its entries can't be read.
 	bestEffort bool
 	expired    bool // see expiry.go
+	overdue    bool // only its age has raised carryLimit
 }
 
 func (l *Log) pressure() pressure {
@@ -84,6 +85,7 @@ func (l *Log) pressure() pressure {
 	case p.oldest.seq <= min(l.wr.expiry.freeing, l.wr.expiry.overdue):
 		p.carryLimit = largeCarry
 		p.bestEffort = true
+		p.overdue = true
 	case size > maxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.carryLimit = l.opt.Limits.SmallCarry
 	case p.oldest.seq <= l.wr.expiry.freeing:
@@ -232,7 +234,11 @@ func (l *Log) planCarry() []carried {
 	var planBytes int64
 	cold := !vfs.Resident(p.oldest.f, 0, p.oldest.end.Load())
 	urgent := p.carryLimit != limits.SmallCarry
-	hints := max(leastHints, l.groupCount()/hintScans)
+	mostHints := max(leastHints, l.groupCount()/hintScans)
+	if urgent && !p.overdue {
+		mostHints = math.MaxInt
+	}
+
 	for _, g := range l.groupsPinning(p.oldest.seq) {
 		g.mu.Lock()
 		liveBytes := g.liveBytes(p.carryLimit)
@@ -242,8 +248,8 @@ func (l *Log) planCarry() []carried {
 		}
 		g.mu.Unlock()
 		if costly {
-			if (urgent || hints > 0) && g.hintPinned(p.oldest.seq) {
-				hints--
+			if l.wr.hints < mostHints && g.hintPinned(p.oldest.seq) {
+				l.wr.hints++
 			}
 			if liveBytes > p.carryLimit || !urgent {
 				continue
@@ -265,6 +271,7 @@ func (l *Log) planCarry() []carried {
 	}
 
 	l.wr.scanned = l.wr.end
+	l.wr.hints = 0
 	return plan
 }
 
