@@ -41,19 +41,30 @@ type erasure struct {
 	forcing   bool      // that was the reason for the latest pass
 	notBefore time.Time // forced does not rise until then
 
-	purging int64  // the log was compacted up to here when the purge under way was requested
-	purge   uint64 // its number (wal.Log.Purge); 0 if there is none
-	erased  int64  // the same for the last purge that has completed
+	purge   uint64     // the number of the purge under way (wal.Log.Purge); 0 if there is none
+	purging purgeScope // of that purge
+	erased  purgeScope // of the last one that has completed
 }
 
-// Erase removes from this node's files the records that the tombstone at an offset has deleted. It does not block. It
-// returns nil once they are gone, and until then the reason. Without begin it starts nothing new. The topic must be
-// compacted.
-func (p *Partition) Erase(tombstone int64, begin bool) error {
+// purgeScope says what a purge removes: the records that were deleted at the time of its request.
+type purgeScope struct {
+	at        time.Time
+	compacted int64 // the log was compacted up to here
+}
+
+// Erase removes from this node's files the records that the tombstone at an offset has deleted. With the offset -1 it
+// removes all that were deleted before the time since. It does not block. It returns nil once the records are gone, and
+// until then the reason. Without begin it forces no new compaction. The topic must be compacted.
+func (p *Partition) Erase(tombstone int64, since time.Time, begin bool) error {
 	if !p.Opened() || tombstone >= p.offsets.HighWatermark() {
 		return ErrEraseBehind
 	}
+
 	end := tombstone + 1
+	wanted := purgeScope{compacted: end}
+	if tombstone < 0 { // Otherwise a repeated erasure builds on the purge of the first.
+		wanted.at = since
+	}
 
 	e := &p.erasure
 	e.mu.Lock()
@@ -75,7 +86,7 @@ func (p *Partition) Erase(tombstone int64, begin bool) error {
 		if compacted < end {
 			return p.whyUncompacted(l, end)
 		}
-		return p.purge(l, compacted, end)
+		return p.purge(l, compacted, wanted)
 	})
 }
 
@@ -121,9 +132,9 @@ func (e *erasure) passEnded(began, now time.Time) {
 func (e *erasure) forgetPurgesBeyond(compacted int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.erased > compacted || e.purging > compacted {
-		e.erased = 0
-		e.purging = 0
+	if e.erased.compacted > compacted || e.purging.compacted > compacted {
+		e.erased = purgeScope{}
+		e.purging = purgeScope{}
 		e.purge = 0
 	}
 }
@@ -155,8 +166,8 @@ func (p *Partition) whyUncompacted(l *segment.Log, end int64) error {
 	return ErrEraseCompacting
 }
 
-// purge removes what is left of the records below end, in a log that is compacted up to there or further.
-func (p *Partition) purge(l *segment.Log, compacted, end int64) error {
+// purge removes what is left of the wanted records, in a log that is compacted far enough.
+func (p *Partition) purge(l *segment.Log, compacted int64, wanted purgeScope) error {
 	log := p.manager.cfg.Log
 	e := &p.erasure
 	e.mu.Lock()
@@ -166,7 +177,7 @@ func (p *Partition) purge(l *segment.Log, compacted, end int64) error {
 		e.erased = e.purging
 		e.purge = 0
 	}
-	if end <= e.erased {
+	if wanted.compacted <= e.erased.compacted && !wanted.at.After(e.erased.at) {
 		return nil
 	}
 
@@ -174,7 +185,7 @@ func (p *Partition) purge(l *segment.Log, compacted, end int64) error {
 		if err := p.oldFilesLeft(l); err != nil {
 			return err
 		}
-		e.purging = compacted
+		e.purging = purgeScope{at: p.manager.cfg.Clock.Now(), compacted: compacted}
 		e.purge = log.Purge()
 	}
 

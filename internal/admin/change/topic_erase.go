@@ -76,6 +76,7 @@ type erasing struct {
 	query   adminapi.ErasureQuery
 	cleanup adminapi.Cleanup
 	found   []client.KeyHistory
+	foundAt time.Time
 	copies  copies
 }
 
@@ -98,6 +99,8 @@ func (e EraseKey) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 		return nil, client.Needing(err, client.OnTopic(auth.Read, e.Topic))
 	}
 	op.found = found
+	op.foundAt = time.Now()
+	op.query.Tombstones = map[int32]int64{}
 	op.copies = findCopies(ctx, c, topic)
 
 	p := &Plan{Report: op.report(false, nil), Basis: identities([]client.Topic{topic})}
@@ -108,6 +111,8 @@ func (e EraseKey) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 	}
 
 	switch {
+	case len(found) == 0 && op.cleanup.Compacted && e.Wait > 0:
+		op.planPurge(p, topic)
 	case len(found) == 0:
 		p.say("No partition of %s has a record with this key. Deleted records leave the nodes' files within ten minutes.", e.Topic)
 	case !op.cleanup.Compacted:
@@ -116,6 +121,19 @@ func (e EraseKey) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 		op.planTombstones(ctx, p)
 	}
 	return p, nil
+}
+
+// planPurge completes the plan for a compacted topic without the key. Any partition's files may still have its records, if
+// they were deleted recently.
+func (op *erasing) planPurge(p *Plan, topic client.Topic) {
+	for index := range int32(topic.Partitions) {
+		op.query.Tombstones[index] = adminapi.NoTombstone
+	}
+
+	p.Warnings = append(p.Warnings, fmt.Sprintf("no partition of %s has a record with this key", op.Topic))
+	p.say("That removes the records that %s has deleted already from the files of all replicas.", op.Topic)
+	p.execute = op.execute
+	p.Command = op.command()
 }
 
 // planTombstones completes the plan for a compacted topic that has the key.
@@ -194,14 +212,13 @@ func (op *erasing) execute(ctx context.Context) (Report, error) {
 		return Report{}, client.Needing(err, client.OnTopic(auth.Write, op.Topic))
 	}
 
-	op.query.Tombstones = map[int32]int64{}
 	for _, h := range op.found {
 		op.query.Tombstones[h.Partition] = max(op.query.Tombstones[h.Partition], h.Last)
 	}
 
 	pending, err := op.await(ctx)
 	if err != nil {
-		return Report{}, fmt.Errorf("the tombstones are written, but the replicas could not be asked, so repeat the erasure: %w", err)
+		return Report{}, fmt.Errorf("the erasure has begun, but the replicas could not be asked, so repeat it: %w", err)
 	}
 
 	done := op.report(len(pending) == 0, pending)
@@ -216,7 +233,9 @@ func (op *erasing) execute(ctx context.Context) (Report, error) {
 			op.noteObstacle(replicas)
 		}
 	}
-	done.say("%s", op.tombstoneNote())
+	if len(op.found) > 0 {
+		done.say("%s", op.tombstoneNote())
+	}
 	return done, err
 }
 
@@ -232,6 +251,7 @@ func (op *erasing) await(ctx context.Context) (pending []adminapi.PendingErasure
 
 	op.query.Begin = true
 	for answered := false; ; {
+		op.query.AgeMs = time.Since(op.foundAt).Milliseconds()
 		asking, stop := context.WithTimeout(ctx, op.c.Timeout)
 		status, err := op.c.Erasure(asking, op.query)
 		stop()
@@ -281,7 +301,7 @@ func (op *erasing) describe(replicas adminapi.PendingErasure) string {
 }
 
 func (op *erasing) unfinished(pending []adminapi.PendingErasure) error {
-	errs := []error{errors.New("the tombstones are written, but the erasure is not finished: repeat it to finish it")}
+	errs := []error{errors.New("the erasure has begun, but is not finished: repeat it to finish it")}
 	for _, replicas := range pending {
 		errs = append(errs, errors.New(op.describe(replicas)))
 	}

@@ -12,11 +12,16 @@ type ErasureQuery struct {
 	Topic string `json:"topic"`
 	// TopicID is in Kafka's notation.
 	TopicID string `json:"topic_id"`
-	// Tombstones has an offset for each partition. Without any the query only returns the Cleanup.
+	// Tombstones has an offset or NoTombstone for each partition. Without any the query only returns the Cleanup.
 	Tombstones map[int32]int64 `json:"tombstones,omitempty"`
-	// Begin has the replicas compact beyond these offsets now, if they don't already. Only this changes anything.
+	// AgeMs says how long ago the caller has searched the topic.
+	AgeMs int64 `json:"age_ms"`
+	// Begin has the replicas compact beyond these offsets now, if they don't already. Only this deletes records.
 	Begin bool `json:"begin,omitempty"`
 }
+
+// NoTombstone asks about all records that a partition had deleted when the caller searched it.
+const NoTombstone = -1
 
 // ErasureStatus is the response to an ErasureQuery.
 type ErasureStatus struct {

@@ -69,7 +69,7 @@ func (b *Broker) erase(ctx context.Context, rc *request.Context, q adminapi.Eras
 		if index < 0 || int(index) >= len(t.Partitions) {
 			return status, kerr.UnknownTopicOrPartition
 		}
-		if q.Tombstones[index] < 0 {
+		if q.Tombstones[index] < adminapi.NoTombstone {
 			return status, kerr.OffsetOutOfRange
 		}
 		offsets = append(offsets, audit.Offset{Partition: index, New: q.Tombstones[index]})

@@ -34,6 +34,7 @@ type Service struct {
 // request names a node's replicas.
 type request struct {
 	Replicas []replica `json:"replicas"`
+	AgeMs    int64     `json:"age_ms"`
 	Begin    bool      `json:"begin,omitempty"`
 }
 
@@ -69,7 +70,8 @@ func (s *Service) Ask(ctx context.Context, t *metadata.Topic, q adminapi.Erasure
 	answers := make([][]adminapi.PendingErasure, len(byNode))
 	asking := clock.Group{Clock: s.Clock}
 	for i, node := range slices.Sorted(maps.Keys(byNode)) {
-		asking.Go(func() { answers[i] = s.askNode(ctx, node, request{Replicas: byNode[node], Begin: q.Begin}) })
+		req := request{Replicas: byNode[node], AgeMs: q.AgeMs, Begin: q.Begin}
+		asking.Go(func() { answers[i] = s.askNode(ctx, node, req) })
 	}
 	asking.Wait()
 	return slices.Concat(answers...)
@@ -92,8 +94,9 @@ func (s *Service) askNode(ctx context.Context, node int32, req request) []admina
 
 // serve answers for this node's replicas.
 func (s *Service) serve(_ context.Context, req request) (pending []adminapi.PendingErasure, _ error) {
+	since := s.Clock.Now().Add(-time.Duration(req.AgeMs) * time.Millisecond)
 	for _, r := range req.Replicas {
-		err := s.erase(r, req.Begin)
+		err := s.erase(r, since, req.Begin)
 		if err == nil {
 			continue
 		}
@@ -108,13 +111,13 @@ func (s *Service) serve(_ context.Context, req request) (pending []adminapi.Pend
 	return pending, nil
 }
 
-func (s *Service) erase(r replica, begin bool) error {
+func (s *Service) erase(r replica, since time.Time, begin bool) error {
 	p, open := s.Partitions.Group(r.Group)
 	if !open {
 		return partition.ErrEraseBehind
 	}
 
-	err := p.Erase(r.Tombstone, begin)
+	err := p.Erase(r.Tombstone, since, begin)
 	if errors.Is(err, partition.ErrEraseCompacting) {
 		return cmp.Or(s.Compact(), err)
 	}

@@ -128,3 +128,22 @@ func TestErasureFindsAKeyWithAnOlderVersionOfItsSchema(t *testing.T) {
 		t.Errorf("the record is in %v, or that of another subject is lost", left)
 	}
 }
+
+func TestErasureWaitsForRecordsThatWereDeletedBefore(t *testing.T) {
+	beside(t)
+	disk := single(t)
+	must(t, "", "topic", "create", "people", "-p", "2", "-c", "cleanup.policy=compact,delete")
+	must(t, "ann\tSECRET\n", "produce", "people", "-K", `\t`, "-p", "0")
+	must(t, "bob\tKEPT\n", "produce", "people", "-K", `\t`, "-p", "0")
+	must(t, "eve\tOTHER\n", "produce", "people", "-K", `\t`, "-p", "0")
+
+	// This purge serves a repetition of its command, but is too early for the other key.
+	must(t, "", "topic", "erase", "people", "--key", "eve", "--wait")
+	must(t, "", "topic", "erase", "people", "--key", "eve", "--wait", "--wait-timeout", "1ms")
+	must(t, "", "topic", "trim", "people", "--before", "0@1", "--execute")
+
+	answers(t, "topic erase people --key ann --wait", 0, "has a record with this key")
+	if left := filesWith(disk, "/data", "SECRET"); len(left) > 0 || len(filesWith(disk, "/data", "KEPT")) == 0 {
+		t.Errorf("the record is in %v, or another is lost", left)
+	}
+}
