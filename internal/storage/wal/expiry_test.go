@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // erasedWithin is when the log has lost what a checkpoint covers, at the latest.
@@ -421,5 +422,59 @@ func TestExpiryAsksForFewCheckpointsAtATime(t *testing.T) {
 				t.Errorf("%d checkpoints were asked for in one second", most)
 			}
 		})
+	}
+}
+
+// The writer, the zeros and the cuts of old files run in goroutines of their own here, for the race detector.
+func TestExpiryBesideTheWriterLosesNoEntry(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := simOptions(disk)
+	o.Clock = clock.System{}
+	o.ExpireAfter = 5 * time.Millisecond
+	l := mustOpen(t, o)
+	for _, id := range []uint64{1, 2} {
+		if _, err := l.Create(id, firstState(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.Group(2).SetPlacer(allKept(40 << 10))
+	l.Start()
+
+	const last = 610
+	size := func(group, index uint64) int { return int(group * (100 + index*977%6000)) }
+	done := make(chan error, 2)
+	for index := uint64(2); index <= last; index++ {
+		for _, id := range []uint64{1, 2} {
+			l.Append(Write{Group: id, Entries: entries(index, index, 1, size(id, index)), Sync: true, Done: func(err error) { done <- err }})
+		}
+		if err := errors.Join(<-done, <-done); err != nil {
+			t.Fatal(err)
+		}
+
+		if index%20 == 0 {
+			l.Checkpoint(1, Checkpoint{Index: index - 5, Term: 1}, nil)
+			l.Checkpoint(2, Checkpoint{Index: index - 5, Term: 1}, nil)
+			name := fmt.Sprint("/data/old", index)
+			oldFile(t, disk, name, 60<<10)
+			l.Reuse(name, time.Time{})
+			l.Purge()
+		}
+	}
+
+	purge := l.Purge()
+	poll.Until(t, time.Minute, "the purge has ended", func() bool { return l.Purged(purge) })
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	l = mustOpen(t, o)
+	defer l.Close()
+	for _, id := range []uint64{1, 2} {
+		for index := uint64(596); index <= last; index++ {
+			got, err := l.Group(id).Entries(index, index+1, 1<<20)
+			if err != nil || !bytes.Equal(got[0].Data, payload(index, 1, size(id, index))) {
+				t.Fatalf("entry %d of group %d is lost: %v", index, id, err)
+			}
+		}
 	}
 }

@@ -68,6 +68,9 @@ func TestASkipTakesOnlyTheRecordsThatItNames(t *testing.T) {
 	answers(t, "group describe g", 0, "t 0 1 5 4 - >")
 	answers(t, skip+"--offset 3 --from 1 --dead-letter-topic dlq", 0, "skipped 3 records")
 	answers(t, "group offsets g", 0, "t 0 4")
+	if t.Failed() {
+		return // The dead letters may never come.
+	}
 
 	var letters []*kgo.Record
 	for reader := skipClient(t, kgo.ConsumeTopics("dlq")); len(letters) < 4; {
@@ -245,4 +248,16 @@ func TestASkipNeedsMorePermissionsThanATimeLag(t *testing.T) {
 		m.administer("acl allow ann " + grant)
 	}
 	m.try(works(skip, "continues at offset 1"))
+}
+
+func TestASkipNeedsNeitherACommittedOffsetNorAnOwner(t *testing.T) {
+	startSkipping(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "a\nb\nc\n", "produce", "t")
+
+	for _, kind := range []string{"classic", "consumer", "streams"} {
+		nodetest.JoinGroup(t, brokersOf(t), kind, kind, "t")
+		answers(t, "group skip "+kind+" -t t -p 0 --offset 0 --execute", 0, "continues at offset 1")
+		answers(t, "group skip "+kind+" -t t -p 0 --offset 1 --execute", 0, "continues at offset 2")
+	}
 }

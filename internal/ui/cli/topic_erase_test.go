@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // filesWith returns the files below dir that have a text.
@@ -145,5 +146,43 @@ func TestErasureWaitsForRecordsThatWereDeletedBefore(t *testing.T) {
 	answers(t, "topic erase people --key ann --wait", 0, "has a record with this key")
 	if left := filesWith(disk, "/data", "SECRET"); len(left) > 0 || len(filesWith(disk, "/data", "KEPT")) == 0 {
 		t.Errorf("the record is in %v, or another is lost", left)
+	}
+}
+
+func TestErasureNamesBackupsAndStandbysAndBeginsAtAMirrorsSource(t *testing.T) {
+	bucket := "file://" + t.TempDir()
+	t.Setenv(remoteVariable, bucket)
+	single(t, func(c *config.Node) { c.Remote.URL = bucket })
+	source := brokersOf(t)
+	must(t, "", "topic", "create", "people", "-p", "1", "-c", "cleanup.policy=compact")
+	must(t, "ann\tSECRET\n", "produce", "people", "-K", `\t`)
+	must(t, "", "backup", "create", "monday", "--wait")
+
+	link := privateFile(t, "old.properties", "bootstrap.servers="+source)
+	standbyDisk := single(t, func(c *config.Node) { c.LinksDir = filepath.Dir(link) })
+	standby := brokersOf(t)
+	must(t, "", "link", "create", "old", "--topics", "people", "--execute")
+	awaitRecords := func(n int) {
+		poll.Until(t, bound, "the mirror has the records", func() bool {
+			_, out, _ := chronik(t, "", "consume", "people", "--from", "start", "--until", "end", "-o", "json")
+			return strings.Contains(strings.Join(strings.Fields(out), ""), fmt.Sprint(`"offset":`, n-1))
+		})
+	}
+	awaitRecords(1)
+
+	const erase = "topic erase people --key ann --wait"
+	answers(t, erase, 1, "erase the key at its source")
+
+	reach(t, source)
+	code, _, errs := chronik(t, "", strings.Fields(erase)...)
+	if code != 0 || !strings.Contains(errs, "until they are deleted: monday") || !strings.Contains(errs, "standbys that connect from 127.0.0.1") {
+		t.Errorf("code %d: %s", code, errs)
+	}
+
+	reach(t, standby)
+	awaitRecords(2)
+	answers(t, erase, 0, "No replica")
+	if left := filesWith(standbyDisk, "/data", "SECRET"); len(left) > 0 {
+		t.Errorf("the standby has the record in %v", left)
 	}
 }
