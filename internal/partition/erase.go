@@ -15,7 +15,7 @@ import (
 
 // The reasons why Erase is not done yet. Those of the first group pass by themselves.
 var (
-	ErrEraseBehind      = errors.New("it has not applied the tombstone yet")
+	ErrEraseBehind      = errors.New("it has not applied the deletion yet")
 	ErrEraseNotBegun    = errors.New("it has not begun the erasure")
 	ErrEraseCompacting  = errors.New("it is compacting the partition")
 	ErrErasePurging     = errors.New("it is replacing the files of its write-ahead log")
@@ -53,10 +53,11 @@ type purgeScope struct {
 }
 
 // Erase removes from this node's files the records that the tombstone at an offset has deleted. With the offset -1 it
-// removes all that were deleted before the time since. It does not block. It returns nil once the records are gone, and
-// until then the reason. Without begin it forces no new compaction. The topic must be compacted.
-func (p *Partition) Erase(tombstone int64, since time.Time, begin bool) error {
-	if !p.Opened() || tombstone >= p.offsets.HighWatermark() {
+// removes all that were deleted before the time since, when the leader's log began at logStart. It does not block. It
+// returns nil once the records are gone, and until then the reason. Without begin it forces no new compaction. The topic
+// must be compacted.
+func (p *Partition) Erase(tombstone, logStart int64, since time.Time, begin bool) error {
+	if !p.Opened() || tombstone >= p.offsets.HighWatermark() || p.offsets.LogStart() < logStart {
 		return ErrEraseBehind
 	}
 

@@ -112,6 +112,9 @@ func (e EraseKey) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 
 	switch {
 	case len(found) == 0 && op.cleanup.Compacted && e.Wait > 0:
+		if op.query.LogStarts, err = c.LogStarts(ctx, e.Topic); err != nil {
+			return nil, err
+		}
 		op.planPurge(p, topic)
 	case len(found) == 0:
 		p.say("No partition of %s has a record with this key. Deleted records leave the nodes' files within ten minutes.", e.Topic)

@@ -89,6 +89,23 @@ func (s *Cluster) FindKey(
 	return found, unsure, nil
 }
 
+// LogStarts returns the log start offsets of a topic's partitions.
+func (s *Cluster) LogStarts(ctx context.Context, topic string) (map[int32]int64, error) {
+	listed, err := offsets(ctx, topic, s.Admin.ListStartOffsets)
+	if err != nil {
+		return nil, err
+	}
+
+	starts := map[int32]int64{}
+	for index, start := range listed {
+		if start.Err != nil {
+			return nil, fmt.Errorf("%s: %w", PartitionName(topic, index), start.Err)
+		}
+		starts[index] = start.Offset
+	}
+	return starts, nil
+}
+
 // sameSubject reports whether two schema ids are versions of one subject.
 func (g *Registry) sameSubject(a, b uint32) bool {
 	return slices.ContainsFunc(g.ByID("", int32(a)), func(v *catalog.Version) bool {

@@ -14,6 +14,8 @@ type ErasureQuery struct {
 	TopicID string `json:"topic_id"`
 	// Tombstones has an offset or NoTombstone for each partition. Without any the query only returns the Cleanup.
 	Tombstones map[int32]int64 `json:"tombstones,omitempty"`
+	// LogStarts has the leaders' log start offsets for the partitions with NoTombstone. A replica must reach them first.
+	LogStarts map[int32]int64 `json:"log_starts,omitempty"`
 	// AgeMs says how long ago the caller has searched the topic.
 	AgeMs int64 `json:"age_ms"`
 	// Begin has the replicas compact beyond these offsets now, if they don't already. Only this deletes records.

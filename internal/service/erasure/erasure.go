@@ -42,6 +42,7 @@ type replica struct {
 	Group     uint64 `json:"group"`
 	Partition int32  `json:"partition"`
 	Tombstone int64  `json:"tombstone"`
+	LogStart  int64  `json:"log_start,omitempty"`
 }
 
 func (s *Service) endpoint() rpc.Endpoint[request, []adminapi.PendingErasure] {
@@ -59,8 +60,9 @@ func (s *Service) Ask(ctx context.Context, t *metadata.Topic, q adminapi.Erasure
 	byNode := map[int32][]replica{}
 	for _, index := range slices.Sorted(maps.Keys(q.Tombstones)) {
 		p := t.Partitions[index]
+		asked := replica{Group: p.Group, Partition: index, Tombstone: q.Tombstones[index], LogStart: q.LogStarts[index]}
 		for _, r := range p.All() {
-			byNode[r.Node] = append(byNode[r.Node], replica{Group: p.Group, Partition: index, Tombstone: q.Tombstones[index]})
+			byNode[r.Node] = append(byNode[r.Node], asked)
 		}
 	}
 
@@ -117,7 +119,7 @@ func (s *Service) erase(r replica, since time.Time, begin bool) error {
 		return partition.ErrEraseBehind
 	}
 
-	err := p.Erase(r.Tombstone, since, begin)
+	err := p.Erase(r.Tombstone, r.LogStart, since, begin)
 	if errors.Is(err, partition.ErrEraseCompacting) {
 		return cmp.Or(s.Compact(), err)
 	}
