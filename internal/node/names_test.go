@@ -70,8 +70,8 @@ func TestAProtectedNodeShowsNamesOnlyForCredentials(t *testing.T) {
 // A new label must be added to one of the two lists.
 func TestEachLabelIsHiddenOrHasNoName(t *testing.T) {
 	t.Parallel()
-	harmless := strings.Fields(`api budget cause class client_rack codec dir error file goversion limit needed_rack operation
-		path peer quota reason revision sick_node side status type version`)
+	harmless := strings.Fields(`api budget cause class client_rack codec dir error expired_node file goversion limit listener
+		needed_rack operation path peer quota reason revision sick_node side status type version`)
 	for name, m := range allMetrics(t) {
 		for _, label := range config.SplitList(m.labels) {
 			if !slices.Contains(harmless, label) && !slices.Contains(pseudonyms.Labels, label) {
