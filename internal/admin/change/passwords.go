@@ -59,7 +59,9 @@ func (s SetPassword) Plan(ctx context.Context, c *client.Cluster) (*Plan, error)
 	p := &Plan{}
 	p.Data = map[string]string{"user": s.User}
 	p.measure = func(ctx context.Context) { s.describe(ctx, c, p) }
-	p.execute = func(ctx context.Context) (Report, error) { return Report{}, c.ChangePassword(ctx, cmd, false) }
+	p.execute = func(ctx context.Context) (Report, error) {
+		return s.reporting(ctx, c, "were closed", func() error { return c.ChangePassword(ctx, cmd, false) })
+	}
 
 	err = c.ChangePassword(ctx, cmd, true)
 	if errors.Is(err, client.ErrNoPasswordCommands) {
@@ -107,8 +109,37 @@ func (s SetPassword) useKafkaAPI(ctx context.Context, c *client.Cluster, p *Plan
 		p.doubt("connections with the present password stay open until their brokers restart: closing them needs " +
 			"Chronik 0.9.0 or later on all nodes")
 	}
-	p.execute = func(ctx context.Context) (Report, error) { return Report{}, c.SetPassword(ctx, s.User, s.password()) }
+	p.execute = func(ctx context.Context) (Report, error) {
+		return s.reporting(ctx, c, "stay open", func() error { return c.SetPassword(ctx, s.User, s.password()) })
+	}
 	return nil
+}
+
+// reporting calls set, and says whether that has created the user, so that a misspelt name does not pass for a
+// replacement. connections is what happens to those of an existing user.
+func (s SetPassword) reporting(ctx context.Context, c *client.Cluster, connections string, set func() error) (done Report, _ error) {
+	existed := s.present != nil
+	var unknown error
+	if !existed {
+		lookup, cancel := measuring(ctx, c)
+		users, err := c.Users(lookup, s.User)
+		cancel()
+		existed, unknown = len(users) > 0, err
+	}
+
+	if err := set(); err != nil {
+		return done, err
+	}
+
+	switch name := printable.Name(s.User); {
+	case unknown != nil:
+		done.say("The password of %s was set. Whether the user existed before is unknown: %v", name, unknown)
+	case existed:
+		done.say("The password of %s was replaced, and the user's connections %s.", name, connections)
+	default:
+		done.say("The user %s did not exist, and was created.", name)
+	}
+	return done, nil
 }
 
 // describe adds to a plan whether it replaces a password.

@@ -77,8 +77,8 @@ func (r RevokeCertificates) Plan(ctx context.Context, c *client.Cluster) (*Plan,
 	if len(effect.Nodes) > 0 {
 		const loss = "%s would be disconnected from the cluster, and partitions that need a replica there would become unavailable"
 		p.Losses = append(p.Losses, fmt.Sprintf(loss, client.NodesNamed(effect.Nodes)))
-	} else if r.IssuedBefore.IsZero() && hasNoClients(ctx, c, effect.User) {
-		p.doubt(fmt.Sprintf("no client has recently connected as %s: check that this is the certificate's whole subject", r.Subject))
+	} else if r.IssuedBefore.IsZero() {
+		p.doubt(r.subjectDoubt(ctx, c, effect.User))
 	}
 
 	p.execute = func(ctx context.Context) (Report, error) {
@@ -94,16 +94,25 @@ func (r RevokeCertificates) Plan(ctx context.Context, c *client.Cluster) (*Plan,
 	return p, nil
 }
 
-// hasNoClients reports whether a user is known to have no clients.
-func hasNoClients(ctx context.Context, c *client.Cluster, user string) bool {
+// subjectDoubt returns a warning unless a node knows a client of user, which is the subject's user name.
+func (r RevokeCertificates) subjectDoubt(ctx context.Context, c *client.Cluster, user string) string {
+	const advice = ": check that this is the certificate's whole subject"
+	unused := "no client has recently connected as " + r.Subject
 	if user == "" {
-		return true
+		return unused + advice
 	}
 
 	ctx, cancel := measuring(ctx, c)
 	defer cancel()
-	list, err := c.Clients(ctx, adminapi.ClientQuery{User: user, Limit: 1})
-	return err == nil && len(list.Clients) == 0 && len(list.SilentNodes) == 0
+	switch list, err := c.Clients(ctx, adminapi.ClientQuery{User: user, Limit: 1}); {
+	case err != nil:
+		return fmt.Sprintf("it is unknown whether a client has connected as %s (%v)", r.Subject, err) + advice
+	case len(list.Clients) > 0:
+		return ""
+	case len(list.SilentNodes) > 0:
+		return fmt.Sprintf("%s, except perhaps to %s, which did not respond", unused, client.NodesNamed(list.SilentNodes)) + advice
+	}
+	return unused + advice
 }
 
 // UndoRevocation removes the latest revocation of a subject. Its plan has a certs.Revocation as its Data.

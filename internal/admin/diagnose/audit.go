@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -57,6 +58,10 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 			continue
 		}
 		configs, err := s.SecurityConfigs(ctx, n.ID)
+		if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+			a.Bad("Renew its certificate, and run the command again.", "node %d was not audited: %v", n.ID, rejected)
+			continue
+		}
 		if err != nil {
 			return nil, fmt.Errorf("the configs of node %d: %w", n.ID, err)
 		}

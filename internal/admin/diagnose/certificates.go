@@ -49,6 +49,23 @@ func (o *Overview) checkExpiries(j *checker) {
 	}
 }
 
+// expiriesAgainstStopping returns why expired certificates forbid stopping a node, or any node if node is -1. Connections
+// between nodes survive an expiry, but a restarted node has to make new ones.
+func (o *Overview) expiriesAgainstStopping(node int32) (reason string, remarks []string) {
+	for _, e := range o.health.Expired {
+		expired := fmt.Sprintf("the certificate of node %d has expired", e.Node)
+		switch {
+		case e.Listener != "":
+			remarks = append(remarks, fmt.Sprintf("%s on the listener %s, so clients can't connect there", expired, e.Listener))
+		case e.Node == node || len(o.nodes) == 1:
+			remarks = append(remarks, expired+": renew it before you start the node again")
+		default:
+			return expired + ", so a restarted node could not reconnect to it: renew it first", nil
+		}
+	}
+	return "", remarks
+}
+
 // revocations audits whether all nodes reject the same certificates. Only their files can differ.
 func (a *Audit) revocations(ctx context.Context, s *client.Cluster, nodes []int32) error {
 	var inFiles certs.RevocationList

@@ -47,11 +47,13 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		if node >= 0 && n.ID != node && n.Degraded != nil && n.Degraded.ProbationMillis == 0 {
 			return fmt.Sprintf("node %d is degraded", n.ID), nil, nil
 		}
-		// A restarted node could not connect to it again, or it could not take over the clients.
-		if node >= 0 && n.ID != node && n.CertificateExpired {
-			return fmt.Sprintf("the certificate of node %d has expired", n.ID), nil, nil
-		}
 	}
+
+	reason, expiries := o.expiriesAgainstStopping(node)
+	if reason != "" {
+		return reason, nil, nil
+	}
+
 	switch {
 	case len(leaderless) > 0:
 		return fmt.Sprintf("%s no leader: %s", leaderless.Counted("partition has", "partitions have"), leaderless), nil, nil
@@ -84,6 +86,7 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		return reason, nil, nil
 	}
 
+	remarks = append(remarks, expiries...)
 	for _, s := range o.health.Degraded {
 		if node < 0 && s.ProbationMillis == 0 {
 			remarks = append(remarks, fmt.Sprintf("node %d is degraded: if you stop another node, clients depend on it again", s.Node))

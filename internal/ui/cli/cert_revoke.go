@@ -103,7 +103,8 @@ func (r *revoker) inFile(cmd *cobra.Command, name string) error {
 			"unless it was issued elsewhere, or by release 0.8.0 or earlier\n", filepath.Join(r.ca, certs.IssuedFile), name)
 	}
 	if !r.offline {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning: no node knows of this yet: name the cluster with --brokers to revoke on all nodes")
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: no node knows of this yet, so the certificates still work: "+
+			"name the cluster with --brokers to revoke on all nodes")
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "copy %s into the --certs-dir of every node\n", filepath.Join(r.ca, certs.RevokedFile))
 	return nil

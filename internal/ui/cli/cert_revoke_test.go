@@ -92,9 +92,33 @@ func TestTheToolsReportCertificatesThatOnlySomeNodesAccept(t *testing.T) {
 		t.Errorf("after the revocation, the audit says:\n%s", out)
 	}
 
+	must(t, "", "cert", "client", "eve")
+	must(t, "", "cert", "revoke", "eve")
+	prints("topic list --certs-dir eve", "may have been revoked")
+
+	must(t, "", "topic", "create", "q", "-p", "1")
+	must(t, "a\n", "produce", "q")
+	must(t, "", "group", "reset-offsets", "g", "--topic", "q", "--to", "earliest", "--execute")
+
 	must(t, "", "cert", "node", "2", "127.0.0.1", "--valid", "4s")
 	nodes[1].ReloadCertificates()
 	prints("cluster status", "the certificate of node 2 has expired")
-	answers(t, "cluster audit", 1, "the certificate of node 2 has expired")
+	prints("cluster audit", "the certificate of node 2 has expired") // Each node notices the expiry by itself.
 	answers(t, "cluster restart-ready 3", 1, "the certificate of node 2 has expired")
+	prints("cluster restart-ready 2", "renew it before you start the node again")
+
+	// The client picks a bootstrap server at random for some requests.
+	all := " -b " + nodes[0].KafkaAddr() + "," + nodes[1].KafkaAddr() + "," + nodes[2].KafkaAddr()
+	for range 8 {
+		answers(t, "cluster restart-ready"+all, 1, "could not reconnect")
+		answers(t, "cluster audit"+all, 1, "the certificate of node 2 has expired")
+		must(t, "", strings.Fields("group describe g"+all)...)
+	}
+	answers(t, "topic list -b "+nodes[1].KafkaAddr(), 1, nodes[1].KafkaAddr()+": tls: failed to verify")
+}
+
+func TestAMisspeltSubjectIsDoubtedWhileANodeIsDown(t *testing.T) {
+	nodes := mtlsNodes(t)
+	noErrors(t, nodes[2].Close(t.Context()))
+	answers(t, "cert revoke bobb", 0, "connected as CN=bobb")
 }

@@ -147,7 +147,8 @@ func userRotate(o *session.Options) *cobra.Command {
 func userRotations(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "rotations [USER]", Short: "List the old passwords, and the clients that still use them", Args: cobra.MaximumNArgs(1),
 		Long: "List the users with two passwords, and the clients that have used the old one since the rotation began. A node " +
-			"that restarts forgets the clients that have left. If a node does not report its clients, the exit code is 1.",
+			"that restarts forgets the clients that have left. If a node does not report its clients, or USER has no " +
+			"old password, the exit code is 1.",
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) (err error) {
 			var user string
 			if len(args) > 0 {
@@ -160,6 +161,10 @@ func userRotations(o *session.Options) *cobra.Command {
 			rotations, incomplete, err := s.Rotations(ctx, user)
 			if err != nil {
 				return err
+			}
+
+			if user != "" && len(rotations) == 0 { // An empty list would say that the rotation can be ended.
+				return errors.Join(s.Print(rotations, func() {}), noRotation(ctx, s, user))
 			}
 
 			var lines [][]string
@@ -179,6 +184,18 @@ func userRotations(o *session.Options) *cobra.Command {
 			err = s.Print(rotations, func() { s.Table("USER CLIENT-ID ADDRESS CONNECTIONS LAST-SEEN ENDS", lines) })
 			return errors.Join(err, incomplete)
 		})}
+}
+
+// noRotation returns the reason why a user has no rotation.
+func noRotation(ctx context.Context, s *session.Session, user string) error {
+	users, err := s.Users(ctx, user)
+	if err != nil {
+		return err
+	}
+	if len(users) == 0 {
+		return fmt.Errorf("the user %s does not exist", printable.Name(user))
+	}
+	return fmt.Errorf("the user %s has no old password: chronik user rotations lists the users that have one", printable.Name(user))
 }
 
 func userEndRotation(o *session.Options) *cobra.Command {

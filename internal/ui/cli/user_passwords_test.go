@@ -397,3 +397,11 @@ func TestAUserSeesOnlyItsOwnACLsQuotasAndPolicies(t *testing.T) {
 		session.open("/account", "", http.StatusOK, says)
 	}
 }
+
+func TestAMisspeltUserDoesNotLookLikeSuccess(t *testing.T) {
+	c := startPasswordCluster(t, 1)
+	c.expect("admin", "first-admin", "user rotations an", 1, "the user an does not exist")
+	c.expect("admin", "first-admin", "user rotations ann", 1, "the user ann has no old password")
+	c.administer("user create an --execute", "The user an did not exist, and was created")
+	c.administer("user create ann --execute", "The password of ann was replaced, and the user's connections were closed")
+}

@@ -73,6 +73,8 @@ type dumper struct {
 	root string
 	// logs has the result of readLogs, by its directory.
 	logs map[string]map[uint64]*replicaLog
+	// warnedOfNoLog is the state of warnIfNoLog.
+	warnedOfNoLog bool
 	// pending has those batches from the write-ahead log that the present partition has yet to print.
 	pending []loggedBatch
 	// next has the offset after the last printed batch, by the partition's directory.

@@ -63,6 +63,7 @@ func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 				writeBatches(t, filepath.Join(dir, fmt.Sprintf("%020d.log", f.from)), f.from, f.to, "v")
 			}
 			out, errs, err := dumpAll(topic)
+			_, errs, _ = strings.Cut(errs, "the latest records may be missing\n") // There is no write-ahead log.
 			if err != nil || strings.Count(out, "\n") != c.lines || !strings.Contains(errs, c.note) || c.note == "" && errs != "" {
 				t.Errorf("error %v, want %d lines and the note %q:\n%s%s", err, c.lines, c.note, out, errs)
 			}

@@ -104,6 +104,18 @@ func TestLogCommandsShowAPartitionWithoutSegments(t *testing.T) {
 	}
 }
 
+func TestDumpWarnsOfAMissingWriteAheadLog(t *testing.T) {
+	dir, partition := killed(t, quietNode(t, 0, 1))
+	for _, warnings := range []int{0, 1} {
+		for _, committed := range []string{"--committed=false", "--committed"} {
+			if _, _, errs := chronik(t, "", "log", "dump", committed, partition); strings.Count(errs, "no write-ahead log") != warnings {
+				t.Errorf("%s: want %d warnings: %s", committed, warnings, errs)
+			}
+		}
+		noErrors(t, os.RemoveAll(filepath.Join(dir, "wal")))
+	}
+}
+
 func TestDumpMergesSegmentsAndTheWriteAheadLog(t *testing.T) {
 	dir := quietNode(t, 2, 6)
 	before, partition := killed(t, dir)

@@ -36,17 +36,31 @@ type loggedBatch struct {
 // logOf returns the log of the replica in the directory DATA/topics/TOPIC/PARTITION.GROUP, or nil if DATA/wal has none.
 // The write-ahead log is read only once, so that checkpoints and entries agree even on a running node.
 func (d *dumper) logOf(dir string) *replicaLog {
-	abs, err := filepath.Abs(dir)
-	_, group, ok := partition.ParseDirName(filepath.Base(abs))
-	if err != nil || !ok {
+	logDir, group, ok := locateLog(dir)
+	if !ok {
 		return nil
 	}
 
-	logDir := filepath.Join(abs, "../../../wal")
 	if _, read := d.logs[logDir]; !read {
 		d.logs[logDir] = readLogs(logDir, groupsAround(d.root))
 	}
 	return d.logs[logDir][group]
+}
+
+// locateLog returns where the write-ahead log of a replica belongs, and its Raft group. ok is false unless dir is named
+// like a replica's directory.
+func locateLog(dir string) (logDir string, group uint64, ok bool) {
+	abs, err := filepath.Abs(dir)
+	_, group, ok = partition.ParseDirName(filepath.Base(abs))
+	return filepath.Join(abs, "../../../wal"), group, ok && err == nil
+}
+
+// warnIfNoLog says once that a replica's directory was copied without the write-ahead log.
+func (d *dumper) warnIfNoLog(dir string) {
+	if logDir, _, ok := locateLog(dir); ok && !d.warnedOfNoLog && d.logs[logDir] == nil {
+		d.warnedOfNoLog = true
+		fmt.Fprintf(d.errs, "warning: there is no write-ahead log in %s, so the latest records may be missing\n", logDir)
+	}
 }
 
 // groupsAround returns the Raft groups of the partitions that lie in a path, or in which it lies.

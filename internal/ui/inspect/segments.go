@@ -78,6 +78,7 @@ func (d *dumper) segments(dir string, found []salvage.File) error {
 
 	replica := filepath.Dir(filepath.Clean(dir))
 	log := d.logOf(filepath.Join(dir, ".."))
+	d.warnIfNoLog(filepath.Join(dir, ".."))
 	if !ok && log != nil && log.intact { // The directory is not the one in use.
 		log = nil
 	}

@@ -171,6 +171,11 @@ func (d *dialer) Dial(ctx context.Context, network, addr string) (conn net.Conn,
 	_ = c.SetReadDeadline(time.Time{}) // the handshake waits for the broker as well
 	if err := t.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
+		if _, rejected := errors.AsType[*tls.CertificateVerificationError](err); rejected {
+			// The client asks another broker only after a net.OpError. With the operation "dial" it would also keep
+			// retrying a request that only this broker can serve, and hide the reason.
+			err = &net.OpError{Op: "handshake with", Addr: conn.RemoteAddr(), Err: err}
+		}
 		return nil, err
 	}
 

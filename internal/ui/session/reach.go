@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ const (
 func reason(err error) string {
 	var errno syscall.Errno
 	var dns *net.DNSError
+	var rejected *tls.CertificateVerificationError
 	switch {
 	case errors.Is(err, errTurnedAway):
 		return errTurnedAway.Error()
@@ -30,6 +32,8 @@ func reason(err error) string {
 		return errno.Error()
 	case errors.As(err, &dns):
 		return dns.Err
+	case errors.As(err, &rejected):
+		return rejected.Error()
 	}
 	return err.Error()
 }
@@ -101,6 +105,11 @@ func (o *Options) explain(ctx context.Context, err error, d *dialer) error {
 			"password in %s is correct", o.Brokers, o.User, o.PasswordFile)
 	}
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
+		if d.Secure != nil && len(d.Secure.Certificates) > 0 {
+			return fmt.Errorf("%s closes the connection without a response: your certificate may have been revoked (an "+
+				"administrator can check with chronik cert revoked), or the listener requires SASL authentication (--user and "+
+				"--password-file, --token-file, --kerberos, or chronik login), or it has no TLS and --certs-dir is set", o.Brokers)
+		}
 		return fmt.Errorf("%s closes the connection without a response: it requires TLS (--certs-dir) or SASL "+
 			"authentication (--user and --password-file, --token-file, --kerberos, or chronik login), or it has no TLS and --certs-dir is set", o.Brokers)
 	}
