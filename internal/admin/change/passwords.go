@@ -124,14 +124,16 @@ func (s SetPassword) reporting(ctx context.Context, c *client.Cluster, connectio
 		lookup, cancel := measuring(ctx, c)
 		users, err := c.Users(lookup, s.User)
 		cancel()
-		existed, unknown = len(users) > 0, err
+		existed = len(users) > 0
+		unknown = err
 	}
 
 	if err := set(); err != nil {
 		return done, err
 	}
 
-	switch name := printable.Name(s.User); {
+	name := printable.Name(s.User)
+	switch {
 	case unknown != nil:
 		done.say("The password of %s was set. Whether the user existed before is unknown: %v", name, unknown)
 	case existed:

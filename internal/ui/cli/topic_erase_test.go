@@ -102,7 +102,11 @@ func TestErasureWaitsForATransactionAndRespectsTheMinimumLag(t *testing.T) {
 
 	must(t, "", "topic", "alter", "people", "--set", "min.compaction.lag.ms=0", "--execute")
 	out := must(t, "", "topic", "erase", "people", "--key", "ann", "--wait")
-	if left := filesWith(disk, "/data", "SECRET"); len(left) > 0 || !strings.HasSuffix(strings.Join(strings.Fields(out), " "), "0 2 1") {
+
+	// Compaction may have removed the record before the command counted it.
+	table := strings.Join(strings.Fields(out), " ")
+	oneTombstone := strings.HasSuffix(table, "0 2 1") || strings.HasSuffix(table, "0 1 1")
+	if left := filesWith(disk, "/data", "SECRET"); len(left) > 0 || !oneTombstone {
 		t.Errorf("the record is in %v, or the tombstone was repeated:\n%s", left, out)
 	}
 }
