@@ -112,7 +112,8 @@ func (e EraseKey) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 
 	switch {
 	case len(found) == 0 && op.cleanup.Compacted && e.Wait > 0:
-		if op.query.LogStarts, err = c.LogStarts(ctx, e.Topic); err != nil {
+		op.query.LogStarts, err = c.LogStarts(ctx, e.Topic)
+		if err != nil {
 			return nil, err
 		}
 		op.planPurge(p, topic)
