@@ -16,10 +16,11 @@ const (
 	topicOperator  = "tina"
 	drainOperator  = "dora"
 	removeOperator = "rolf"
+	eraseOperator  = "erik"
 )
 
 func (p *profile) createOperators() {
-	for _, user := range []string{accessOperator, policyOperator, topicOperator, drainOperator, removeOperator} {
+	for _, user := range []string{accessOperator, policyOperator, topicOperator, drainOperator, removeOperator, eraseOperator} {
 		p.must("user create %s --from password", user)
 		p.must("acl allow %s alter,alter-configs --cluster", user)
 		p.must("acl allow %s describe,alter-configs --topic *", user)

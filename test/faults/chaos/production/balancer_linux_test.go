@@ -23,8 +23,7 @@ type balancerState struct {
 	logged []string
 }
 
-func (p *profile) observeBalancer() balancerState {
-	var topics kadm.TopicDetails
+func (p *profile) listTopics() (topics kadm.TopicDetails) {
 	p.await(func() error {
 		client, err := p.operator.newClient(p.t.Context(), "metadata")
 		if err != nil {
@@ -35,9 +34,12 @@ func (p *profile) observeBalancer() balancerState {
 		topics, err = kadm.NewClient(client).ListTopicsWithInternal(p.t.Context())
 		return err
 	})
+	return topics
+}
 
+func (p *profile) observeBalancer() balancerState {
 	state := balancerState{replicas: map[string][]int32{}}
-	topics.EachPartition(func(d kadm.PartitionDetail) {
+	p.listTopics().EachPartition(func(d kadm.PartitionDetail) {
 		if d.Topic != scratchTopic {
 			state.replicas[fmt.Sprint(d.Topic, "-", d.Partition)] = d.Replicas
 		}

@@ -19,7 +19,7 @@ import (
 const (
 	// bound limits every wait.
 	bound = 5 * time.Minute
-	// password is every user's.
+	// password is every user's at the start.
 	password    = "a-long-password"
 	memoryLimit = 1 << 30
 )
@@ -93,8 +93,8 @@ func (c *cluster) addMachine(id int, rack, raftAddr, server string, flags ...str
 	return m
 }
 
-func (c *cluster) issueCertificate(m *machine) {
-	c.must("cert node %d 127.0.0.1 localhost --out %s", m.ID, filepath.Base(m.certs))
+func (c *cluster) issueCertificate(m *machine, flags ...string) {
+	c.must("cert node %d 127.0.0.1 localhost --out %s %s", m.ID, filepath.Base(m.certs), strings.Join(flags, " "))
 }
 
 func (c *cluster) mountVolume(m *machine) {

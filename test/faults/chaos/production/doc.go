@@ -7,8 +7,8 @@
 // consumer, a batching one, a sink that uses transactional ids as Flink does, and a nightly job that creates, fills and
 // deletes a scratch topic.
 //
-// The cluster begins on the previous release. From the start it has a topic policy, a Java client that authenticates
-// at MIT's KDC, and a topic with remote replication through an S3 server.
+// The cluster begins on the previous release. From the start it has 2,000 quiet partitions, a topic policy, a Java
+// client that authenticates at MIT's KDC, and a topic with remote replication through an S3 server.
 //
 // The test checks that:
 //
@@ -18,6 +18,10 @@
 //   - Prometheus fires the alerts for a lost rack, and no other critical alert;
 //   - the balancer moves replicas only for added and drained nodes, and for a scratch topic that lacks a rack;
 //   - the audit log names the user of each operator's change, and no other;
+//   - an old password works until its rotation ends, and no longer;
+//   - a node with an expired certificate gives up its leaderships;
+//   - an erased key leaves the files of all nodes;
+//   - a throttled drain ends;
 //   - the policy lets its team create topics within its limits, and none beyond them;
 //   - remote replication goes directly while its bucket hangs, and through the bucket before and after;
 //   - memory, goroutines, file descriptors and disk usage level off;

@@ -32,6 +32,7 @@ const (
 type goApplication struct {
 	*profile
 	user     string
+	password string
 	tls      *tls.Config
 	log      *os.File
 	sequence atomic.Int64
@@ -42,7 +43,7 @@ func newGoApplication(p *profile, user string) *goApplication {
 	harness.Check(p.t, err)
 	p.t.Cleanup(func() { log.Close() })
 
-	return &goApplication{profile: p, user: user, tls: p.clientTLS(), log: log}
+	return &goApplication{profile: p, user: user, password: password, tls: p.clientTLS(), log: log}
 }
 
 // clientTLS returns a config that trusts the present CAs.
@@ -57,7 +58,7 @@ func (c *cluster) clientTLS() *tls.Config {
 
 // connect returns a client with franz-go's defaults.
 func (a *goApplication) connect(ctx context.Context, user string, opts ...kgo.Opt) (*kgo.Client, error) {
-	login := scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+	login := scram.Auth{User: user, Pass: a.password}.AsSha512Mechanism()
 	connection := []kgo.Opt{kgo.WithContext(ctx), kgo.SeedBrokers(a.bootstrap...), kgo.DialTLSConfig(a.tls), kgo.SASL(login)}
 	return kgo.NewClient(slices.Concat(connection, opts)...)
 }

@@ -17,6 +17,8 @@ const (
 	sinkTopic    = "sink"           // written by the Flink-like sink
 	cardsTopic   = "payments.cards" // under a policy, and used by the Kerberos client
 	bulkTopic    = "bulk"           // has remote replication
+
+	readingsTopic = "readings" // has many quiet partitions
 )
 
 // action is what an application reports about a record. Its value is the word in the application's output.

@@ -39,6 +39,7 @@ type profile struct {
 	monitor *monitor
 
 	clients  *clientGroup
+	quiet    *quietApplication
 	operator *goApplication // the super user's
 	// nightlyJob is a lock that a job holds until the nodes have had time to delete the scratch topic's files. Unlike a
 	// mutex, a channel does not let the next job overtake a waiting measurement.
@@ -64,6 +65,8 @@ func TestProduction(t *testing.T) {
 	p.configure()
 	p.monitor = startMonitor(p.cluster)
 	p.operator = newGoApplication(p, admin)
+	p.startQuietPartitions()
+	p.storeCustomers()
 	p.startApplications()
 	p.startWorkloads()
 	p.startTableWriter()
@@ -82,8 +85,11 @@ func TestProduction(t *testing.T) {
 
 	p.step("steady load on the previous release", func() { p.hold(p.length / 30) })
 	p.step("upgrade node by node", p.upgrade)
+	p.step("rotate passwords", p.rotatePasswords)
+	p.step("erase a key", p.eraseCustomer)
 	p.step("restart rack by rack", p.restartRacks)
 	p.step("rotate the certificates and the CA", p.rotateCertificates)
+	p.step("a certificate expires", p.expireCertificate)
 	p.step("steady load", func() { p.hold(p.length / 6) })
 	early := p.measureUsage()
 
@@ -106,6 +112,7 @@ func TestProduction(t *testing.T) {
 	p.checkAuditLog()
 	p.monitor.checkAlerts(p.began)
 
+	p.quiet.instance.stop()
 	p.clients.stop()
 	p.checkRecords(p.cluster, time.Now())
 	p.checkTable()

@@ -52,7 +52,7 @@ func (p *profile) checkLogs() {
 
 // checkRecords checks that a cluster has all records that were acknowledged before a time, and no wrong ones.
 func (p *profile) checkRecords(c *cluster, before time.Time) {
-	for _, topic := range []string{ordersTopic, jobsTopic, eventsTopic, cardsTopic, bulkTopic} {
+	for _, topic := range []string{ordersTopic, jobsTopic, eventsTopic, cardsTopic, bulkTopic, readingsTopic} {
 		stored := c.read(topic)
 		harness.Check(p.t, p.ledger.checkTopic(topic, stored, before))
 		p.t.Logf("%s has %d records, as acknowledged", topic, len(stored))
@@ -166,6 +166,8 @@ func (p *profile) restore(backup scheduledBackup) {
 	p.t.Logf("the restore took %v", time.Since(began).Round(time.Second))
 
 	p.checkRecords(restored, backup.after)
+	restored.checkCustomers()
+
 	committedOffset := regexp.MustCompile(`(?m)^` + ordersTopic + ` +\d+ +[1-9]`)
 	for _, application := range applications {
 		group := restored.must("group describe %s-readers", application)

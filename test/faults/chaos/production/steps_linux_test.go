@@ -153,11 +153,15 @@ func (p *profile) addNodes() {
 	p.awaitHealthy()
 }
 
-// drainNodes decommissions one of the original nodes in each rack.
+// drainNodes decommissions one of the original nodes in each rack. The first drain is throttled.
 func (p *profile) drainNodes() {
-	for _, rack := range racks {
+	for i, rack := range racks {
 		m := p.inRack(rack)[2]
-		p.mustAs(drainOperator, "cluster drain %d --wait", m.ID)
+		if i == 0 {
+			p.drainThrottled(m)
+		} else {
+			p.mustAs(drainOperator, "cluster drain %d --wait", m.ID)
+		}
 		p.expectAudit(drainOperator, audit.ConfigChanged, fmt.Sprint("name=", m.ID), "config="+config.Drain)
 
 		p.machines = slices.DeleteFunc(p.machines, func(other *machine) bool { return other == m })
@@ -170,4 +174,18 @@ func (p *profile) drainNodes() {
 	}
 	p.awaitBalanced()
 	p.awaitHealthy()
+}
+
+// drainThrottled drains a node at twice the nightly job's rate.
+func (p *profile) drainThrottled(m *machine) {
+	const throttled = `sum(chronik_replication_throttled_bytes_total{side="follower"})`
+	before := p.monitor.value(throttled)
+
+	p.mustAs(drainOperator, "cluster drain %d --throttle 2MB --wait", m.ID)
+	p.await(func() error {
+		if p.monitor.value(throttled) == before {
+			return errors.New("the drain has not used its throttle")
+		}
+		return nil
+	})
 }
