@@ -77,8 +77,8 @@ const fewRecords = "-producers 2 -batch-bytes 16384 -groups 0 -consumers 8 -dura
 
 // rows is the table.
 var rows = []row{
-	line("fleet", "50 producers with keys and batches of 16 KiB, 100 partitions, two groups", defaultClients+"-rate 0 keyed"),
-	line("fleet-500", "the same at 500 rec/s", defaultClients+"-rate 500 keyed"),
+	line("fleet", "50 producers with keys and batches of 16 KiB, 100 partitions, two groups", defaultClients+"-rate 0 keyed").inBothModes(),
+	line("fleet-500", "the same at 500 rec/s", defaultClients+"-rate 500 keyed").inBothModes(),
 	line("quiet", "100 rec/s beside a producer that saturates 100 other partitions", "-partitions 100 -waiting 20000 -rate 100 -duration 15s beside-bulk"),
 	line("produce-20k", "one producer, 100 partitions, 20,000 records waiting", "-partitions 100 -waiting 20000 -duration 15s produce"),
 	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS().sustained(),
