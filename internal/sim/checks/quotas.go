@@ -45,6 +45,11 @@ func NewQuotas(w *Model, entities []*EntityQuotas) *Quotas {
 		sighted: map[*engine.Process]quotaObservation{}, usages: map[usageOf]*usage{}}
 }
 
+// ApplyToAll reports whether a quota may apply to clients without a name of their own. q may be nil.
+func (q *Quotas) ApplyToAll() bool {
+	return q != nil && slices.ContainsFunc(q.Entities, func(e *EntityQuotas) bool { return e.Broad })
+}
+
 // Begin notes that an alteration is about to be asked for.
 func (t *EntityQuotas) Begin(v quota.Values) *Alteration {
 	a := &Alteration{v}

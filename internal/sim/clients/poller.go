@@ -119,8 +119,11 @@ func (p *poller) poll() bool {
 	if w.Workload.Closed > 0 {
 		late += w.Workload.Closed / 3 // the node may first have to find out whether permissions have changed
 	}
+
+	// A fetch waits for no more bytes than are left of its quota.
+	tooFew := n < int(least) && (n == 0 || !w.Quotas.ApplyToAll())
 	switch {
-	case !left && n < int(least) && early && calm:
+	case !left && tooFew && early && calm:
 		w.Fail("node %d answers a fetch after %v of %v with %d bytes of at least %d, and there are no more records: "+
 			"a client would ask again at once, in a loop", k.p.Node.ID, took, wait, n, least)
 	case owed && took >= late && calm && led:
