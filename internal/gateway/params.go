@@ -68,7 +68,7 @@ func parseFrom(text string, now time.Time) (notation.Position, error) {
 		}
 	}
 	return notation.Position{}, malformed("from=%.40s is not a valid position: write start, end, an offset (1234), a "+
-		"number of records before the end (-100), a time in UTC (2026-01-31T12:00), or a time before now (2h)", text)
+		"number of offsets before the end (-100), a time in UTC (2026-01-31T12:00), or a time before now (2h)", text)
 }
 
 // parseTime reads the time of a record.
