@@ -187,7 +187,11 @@ func (b *Bucket) Garbage() (key string) {
 // auditCopy checks that a copy of a compacted log has the state of each key as of its end.
 func (w *Model) auditCopy(p *Partition, start, end int64, raw []byte, where string) {
 	seen, last := map[string]int64{}, map[string]placedRecord{}
-	_ = record.Each(raw, func(_ record.Header, batch []byte) error {
+	_ = record.Each(raw, func(h record.Header, batch []byte) error {
+		if h.IsFiller() && h.BaseOffset == end { // Compaction has merged a restore's gap into the last segment.
+			return nil
+		}
+
 		w.checkCompactedBatch(p, batch, where, func(offset int64, r *keyedRecord) {
 			if offset >= start {
 				seen[r.key] = offset
