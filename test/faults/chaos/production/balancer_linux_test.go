@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/test/support/harness"
 )
@@ -88,10 +89,40 @@ func sameNodes(a, b []int32) bool {
 // awaitBalanced ends a step that calls for moves. It waits until none is planned or in progress.
 func (p *profile) awaitBalanced() {
 	p.await(func() error {
-		// In this order, a move that begins between the two questions is not missed.
-		return errors.Join(p.checkNoMoveIsPlanned(), p.checkNoMoveIsInProgress())
+		// In this order, a move that begins between two questions is not missed.
+		return errors.Join(p.checkNoNodeIsDue(), p.checkNoMoveIsPlanned(), p.checkNoMoveIsInProgress())
 	})
 	p.balancer = p.observeBalancer()
+}
+
+// checkNoNodeIsDue asks whether the controller has finished with the added nodes. Until then, an empty plan says little,
+// because each nightly job changes the nodes' shares.
+func (p *profile) checkNoNodeIsDue() error {
+	client, err := p.operator.newClient(p.t.Context(), "placement")
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(adminapi.PlacementTag, nil)
+	for _, shard := range client.RequestSharded(p.t.Context(), req) {
+		if shard.Err != nil {
+			continue
+		}
+		inputs, err := adminapi.Get[adminapi.Placement](&shard.Resp.(*kmsg.DescribeLogDirsResponse).UnknownTags, adminapi.PlacementTag)
+		if err != nil {
+			continue
+		}
+
+		for id, node := range inputs.Nodes {
+			if node.WaitMillis == 0 {
+				return fmt.Errorf("node %d is still to get its share", id)
+			}
+		}
+		return nil
+	}
+	return errors.New("the controller has not responded")
 }
 
 func (p *profile) checkNoMoveIsPlanned() error {
