@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -63,6 +64,7 @@ func mtlsNodes(t *testing.T) []*node.Node {
 }
 
 func TestTheToolsReportCertificatesThatOnlySomeNodesAccept(t *testing.T) {
+	long.Test(t)
 	nodes := mtlsNodes(t)
 	prints := func(line, want string) {
 		t.Helper()

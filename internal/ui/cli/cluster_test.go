@@ -183,6 +183,7 @@ func TestRestartReadySeesAStoppedNodeBehindASingleEndpoint(t *testing.T) {
 }
 
 func TestTheChartsHookSeesTheNodesBehindASingleEndpoint(t *testing.T) {
+	beside(t)
 	nodes := nodetest.Start(t, 3, nil, func(c *config.Node) { c.ProxyMode = true })
 	reach(t, nodes[0].KafkaAddr())
 	must(t, "", "cluster", "restart-ready", "--wait")

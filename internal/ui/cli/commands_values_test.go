@@ -108,6 +108,7 @@ func TestCommandsWaitForAClusterThatStarts(t *testing.T) {
 }
 
 func TestARefusedConnectionIsNamedWithItsReason(t *testing.T) {
+	beside(t)
 	a, b := unused(t), unused(t)
 	code, _, errs := chronik(t, "", "topic", "list", "-b", a+", "+b, "--timeout", "300ms")
 	for _, want := range []string{"within 300ms (", a + ": connection refused", b + ": connection refused", "): is a server running there?"} {

@@ -49,6 +49,7 @@ func TestABurstRunsOnAllMembersAtOnce(t *testing.T) {
 }
 
 func TestAWorkerRunsTheCommittedBacklogOfANewGroup(t *testing.T) {
+	beside(t)
 	startQueue(t, "")
 	printsWords(t, 0, "", "", "topic create t -p 1")
 	for _, job := range []string{"aborted", "committed"} {
@@ -66,6 +67,7 @@ func TestAWorkerRunsTheCommittedBacklogOfANewGroup(t *testing.T) {
 }
 
 func TestAFailingJobStaysInAGroupWithoutDeadLetters(t *testing.T) {
+	beside(t)
 	startQueue(t, "bad\ngood\n")
 	printsWords(t, 1, "1 jobs have failed every attempt, and stay in the queue", "",
 		workOnJobs+"--until-empty --backoff 0s --exec", "grep good")
@@ -73,6 +75,7 @@ func TestAFailingJobStaysInAGroupWithoutDeadLetters(t *testing.T) {
 }
 
 func TestAWorkerSaysThatItsDeadLettersCannotBeWritten(t *testing.T) {
+	beside(t)
 	startQueue(t, "one\ntwo\n")
 	printsWords(t, 0, "", "", "config alter group:w --set "+config.DeadLetterTopic+"=dlq.none")
 	reject := func(blocked bool) {
@@ -112,6 +115,7 @@ func TestBadJobsWaitForTheirRetriesWhileOthersRun(t *testing.T) {
 }
 
 func TestDroppedJobsAreReported(t *testing.T) {
+	beside(t)
 	startQueue(t, "65\n1\n")
 	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=5")
 	printsWords(t, 1, "jobs-0@0 is rejected, and is dropped", "", workOnJobs+"-n 1 --reject-code 64,65 --exec", "exit $(cat)")
@@ -122,6 +126,7 @@ func TestDroppedJobsAreReported(t *testing.T) {
 }
 
 func TestATimeoutFailsAJobWhateverItsExitCode(t *testing.T) {
+	beside(t)
 	startQueue(t, "job\n")
 	for _, code := range []string{"0", "65", "127"} {
 		printsWords(t, 1, "exceeded the --job-timeout", "", workOnJobs+"-n 1 --job-timeout 100ms --backoff 0s --reject-code 65 --exec",

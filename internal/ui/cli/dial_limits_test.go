@@ -32,6 +32,7 @@ func TestCommandsWaitAtTheConnectionLimitAndNameIt(t *testing.T) {
 }
 
 func TestAnIPv6AddressIsShownInBrackets(t *testing.T) {
+	beside(t)
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
 		t.Skip("this machine has no IPv6")

@@ -44,6 +44,7 @@ func TestAThirdReplicaOfAnInternalTopicDoesNotPreventADrain(t *testing.T) {
 
 // The topic is created as docs/schemas.md describes for a migration. Kafka's sample file sets the offsets' factor to 1.
 func TestADrainDoesNotShrinkTheRegistryForGood(t *testing.T) {
+	beside(t)
 	nodes := nodetest.Start(t, 3, nil, func(cfg *config.Node) {
 		cfg.Kafka = map[string]string{"offsets.topic.replication.factor": "1"}
 	})
@@ -58,6 +59,7 @@ func TestADrainDoesNotShrinkTheRegistryForGood(t *testing.T) {
 
 // The tools run the controller's planner on their own description of the cluster.
 func TestTheStatusKnowsThatADrainShrinksTheRegistry(t *testing.T) {
+	beside(t)
 	nodes := nodetest.Start(t, 3, nil, func(cfg *config.Node) { cfg.Registry.Addr = "127.0.0.1:0" })
 	reach(t, nodes[0].KafkaAddr())
 	must(t, `"long"`, "schema", "--registry", "http://"+nodes[0].RegistryAddr(), "register", "t-key", "-")

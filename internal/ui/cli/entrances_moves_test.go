@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMovesAreTheSameAtAllEntrances(t *testing.T) {
+	long.Test(t)
 	const (
 		rate  = "config show brokers reassignment.throttled.rate"
 		drain = "config show broker:3 node.drain node.drain.throttled.rate"

@@ -7,6 +7,7 @@ import (
 )
 
 func TestPositionsCountRecordsAcrossTheGapOfARestore(t *testing.T) {
+	beside(t)
 	single(t, func(c *config.Node) {
 		c.Remote.URL = "file://" + t.TempDir()
 		c.Kafka[config.RemoteTaskInterval] = "100"

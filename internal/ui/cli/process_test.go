@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	if code == 0 {
-		long.Together(6)
+		long.Together(10)
 		code = m.Run()
 	}
 	os.RemoveAll(dir)

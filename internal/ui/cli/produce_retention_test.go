@@ -9,6 +9,7 @@ import (
 )
 
 func TestAnImportStopsAtARecordThatRetentionWouldDelete(t *testing.T) {
+	beside(t)
 	single(t, func(cfg *config.Node) { cfg.Kafka["log.retention.ms"] = "3600000" })
 	must(t, "", "topic", "create", "short")
 	must(t, "", "topic", "create", "forever", "-c", "retention.ms=-1")

@@ -37,6 +37,7 @@ func TestAMistakenReassignmentMovesNothing(t *testing.T) {
 
 // DescribeCluster leaves out the nodes that lack the client's listener. They can hold replicas all the same.
 func TestAPlanMayNameANodeThatLacksTheClientsListener(t *testing.T) {
+	beside(t)
 	nodes := nodetest.Start(t, 3, nil, func(cfg *config.Node) {
 		if cfg.NodeID != 3 {
 			cfg.KafkaAddr = "plaintext://127.0.0.1:0?name=outside,127.0.0.1:0"

@@ -29,6 +29,7 @@ func begin(t *testing.T, id, value string) *kgo.Client {
 }
 
 func TestTransactionsFromTheCommandLine(t *testing.T) {
+	beside(t)
 	single(t)
 	must(t, "", "topic", "create", "t")
 	if err := begin(t, "first", "committed").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
