@@ -49,6 +49,9 @@ func newRig(t *testing.T) *rig {
 	harness.Check(t, err)
 	r := &rig{t: t, dir: t.TempDir(), source: source, script: filepath.Join(source, "../../support/kafka/kafka.sh")}
 
+	// With the realms' hosts file, Maven would not find its registry.
+	harness.Check(t, harness.Run("bash", r.script, "fetch"))
+
 	r.Realms = kdc.Start(t, r.dir, home, partner)
 	t.Setenv("CHRONIK_PROFILES_DIR", r.path("profiles"))
 	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 "+strings.Join(r.JavaOptions, " "))

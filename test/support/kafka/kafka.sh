@@ -4,6 +4,7 @@
 #   kafka.sh prepare DIR     writes the settings and empty data directories of its brokers to DIR, starts none, and prints Kafka's version
 #   kafka.sh broker DIR I    becomes broker I of those, 1 to 3, which listens on port KAFKA_PORT + I - 1
 #   kafka.sh tool CLASS ARG… runs one of Kafka's own tools
+#   kafka.sh fetch           only fetches the jars
 # KAFKA_VERSION: default 4.4.0   KAFKA_DIR: where the jars are kept (default: under the user's cache)   KAFKA_PORT: the first of twelve ports
 # KAFKA_NODES: how many brokers, 1 to 3; default 3
 # KAFKA_NETWORK: for prepare, the first three numbers of an IPv4 address; broker I then listens on KAFKA_NETWORK.I instead of loopback
@@ -93,8 +94,9 @@ case ${1:-} in
 tool) shift; exec java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$jars/*" "$@" ;; # so that a signal reaches it
 prepare) prepare "$2"; echo "$version"; exit ;;
 broker) broker "$2" "$3" ;;
+fetch) exit ;;
 with) shift ;;
-*) sed -n '2,15p' "$0"; exit 2 ;;
+*) sed -n '2,17p' "$0"; exit 2 ;;
 esac
 
 work=$(mktemp -d)
