@@ -187,11 +187,7 @@ func (b *Bucket) Garbage() (key string) {
 // auditCopy checks that a copy of a compacted log has the state of each key as of its end.
 func (w *Model) auditCopy(p *Partition, start, end int64, raw []byte, where string) {
 	seen, last := map[string]int64{}, map[string]placedRecord{}
-	_ = record.Each(raw, func(h record.Header, batch []byte) error {
-		if h.IsFiller() && h.BaseOffset == end { // Compaction has merged a restore's gap into the last segment.
-			return nil
-		}
-
+	_ = record.Each(raw, func(_ record.Header, batch []byte) error {
 		w.checkCompactedBatch(p, batch, where, func(offset int64, r *keyedRecord) {
 			if offset >= start {
 				seen[r.key] = offset
@@ -249,6 +245,18 @@ func (b *Bucket) CheckRestored(s *engine.Store, leaders []*partition.Partition, 
 // restoredEnd returns the end of a restored partition without the offsets that the restore has skipped.
 func restoredEnd(v *partition.Partition) int64 { return v.HighWatermark() % metadata.RestoreGap }
 
+// withoutGap removes the batches that fill a restore's gap from end on. A read returns them if they share a segment
+// with records.
+func withoutGap(raw []byte, end int64) (kept []byte) {
+	_ = record.Each(raw, func(h record.Header, batch []byte) error {
+		if !h.IsFiller() || h.BaseOffset < end {
+			kept = append(kept, batch...)
+		}
+		return nil
+	})
+	return kept
+}
+
 func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Partition, from string) {
 	w, where := b.w, "restored from "+from
 	start, hw := v.LogStart(), restoredEnd(v)
@@ -261,7 +269,10 @@ func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Parti
 			w.Fail("%s, %s: its term is %d, and was %d", p, where, v.Leading(), g.latest)
 		}
 	}
-	switch raw, err := readWith(fetcher(s, v), start, hw); {
+
+	raw, err := readWith(fetcher(s, v), start, hw)
+	raw = withoutGap(raw, hw)
+	switch {
 	case err != nil, hw < b.Ordered[from][p], v.LastStable() != v.HighWatermark(), w.Rules.RetainedBytes <= 0 && start > p.RequestedStart:
 		w.Fail("%s, %s: it has [%d, %d), is stable up to %d, and %d were acknowledged before (%v)", p, where, start, hw, v.LastStable(), b.Ordered[from][p], err)
 	case p.Topic == TransactionTopic:
