@@ -247,14 +247,14 @@ func restoredEnd(v *partition.Partition) int64 { return v.HighWatermark() % meta
 
 // withoutGap removes the batches that fill a restore's gap from end on. A read returns them if they share a segment
 // with records.
-func withoutGap(raw []byte, end int64) (kept []byte) {
-	_ = record.Each(raw, func(h record.Header, batch []byte) error {
+func withoutGap(raw []byte, end int64) (kept []byte, err error) {
+	err = record.Each(raw, func(h record.Header, batch []byte) error {
 		if !h.IsFiller() || h.BaseOffset < end {
 			kept = append(kept, batch...)
 		}
 		return nil
 	})
-	return kept
+	return kept, err
 }
 
 func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Partition, from string) {
@@ -271,7 +271,9 @@ func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Parti
 	}
 
 	raw, err := readWith(fetcher(s, v), start, hw)
-	raw = withoutGap(raw, hw)
+	if err == nil {
+		raw, err = withoutGap(raw, hw)
+	}
 	switch {
 	case err != nil, hw < b.Ordered[from][p], v.LastStable() != v.HighWatermark(), w.Rules.RetainedBytes <= 0 && start > p.RequestedStart:
 		w.Fail("%s, %s: it has [%d, %d), is stable up to %d, and %d were acknowledged before (%v)", p, where, start, hw, v.LastStable(), b.Ordered[from][p], err)
