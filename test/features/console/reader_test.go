@@ -136,8 +136,8 @@ func TestAReaderSeesNoButtonThatHeCanNotUse(t *testing.T) {
 
 	p.logIn(t, root, "ann")
 	pages, changes := p.controls(t, root)
-	if len(changes) > 0 {
-		t.Errorf("a reader is offered %v", changes)
+	if want := []string{"/account/password"}; !slices.Equal(changes, want) {
+		t.Errorf("a reader is offered %v, want %v", changes, want)
 	}
 	for _, page := range allPages {
 		if !slices.Contains(pages, page) {
