@@ -89,8 +89,9 @@ final class NodeCommand {
             addAdapterListener();
         }
 
-        // Without an authorizer, Kafka applies no ACLs to the clients that it authenticates.
-        configs.putIfAbsent(AUTHORIZER, "");
+        if (!configs.containsKey(AUTHORIZER)) {
+            allowEverything();
+        }
         configs.keySet().removeIf(key -> key.matches(TRANSLATED));
         for (String key : RefusedConfigs.among(configs)) {
             configs.remove(key);
@@ -134,6 +135,19 @@ final class NodeCommand {
             configs.remove(AUTHORIZER);
             configs.remove(PRINCIPAL_BUILDER);
             cluster.context.lacks("an authorizer plugin");
+        }
+    }
+
+    /**
+     * Without an authorizer, Kafka lets its users do everything. Chronik reserves changes of users and ACLs for super users
+     * once it has one, as it does in the adapter's user.
+     */
+    private void allowEverything() {
+        configs.put(AUTHORIZER, "");
+
+        if (!cluster.users.isEmpty()) {
+            List<String> principals = cluster.users.keySet().stream().map(user -> "User:" + user).toList();
+            configs.put("super.users", String.join(";", principals));
         }
     }
 
