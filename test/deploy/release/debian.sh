@@ -29,6 +29,7 @@ systemd-analyze security --offline=true --threshold=20 --no-pager /usr/lib/syste
 for call in mincore cachestat; do # @system-service lacks them
   grep '^SystemCallFilter=[^~]' /usr/lib/systemd/system/chronik.service | grep -qw $call || fail "the unit forbids $call, which the server needs to use sendfile"
 done
+grep -qx LogsDirectory=chronik /usr/lib/systemd/system/chronik.service || fail "the unit forbids an audit log in /var/log/chronik"
 for f in alerts.yml dashboard.json; do test -s /usr/share/chronik/monitoring/$f || fail "$f is missing"; done
 test -s /etc/needrestart/conf.d/chronik.conf || fail "Ubuntu would restart all nodes after an upgrade"
 start
@@ -61,3 +62,8 @@ test -e /var/lib/chronik/node.json && test -e /etc/chronik/chronik.toml || fail 
 quietly dpkg --purge chronik
 test -e /var/lib/chronik/node.json || fail "purging the package has removed data"
 test ! -e /etc/chronik || fail "purging the package leaves settings"
+
+quietly dpkg -i "$package"
+echo secret >/etc/chronik/ca.key
+quietly dpkg --purge chronik
+test "$(ls /etc/chronik)" = ca.key || fail "purging the package must keep the administrator's own files, and only those"
