@@ -15,7 +15,7 @@ func TestTheChartAppliesAFile(t *testing.T) {
 	r.must(install + "-f values.yaml --timeout 9m --set admin.secretName=orders-admin,listeners.default.protocol=sasl_plaintext,settings.peer-tls=off")
 	r.ready()
 	r.must(inPod+"export --timeout 2m", "partitions: 6", "replicas: 3")
-	r.must("echo the-shops-password >password; chronik topic list -b orders-chronik.$NS:9092 --user shop --password-file password --timeout 2m")
+	r.must("echo the-shops-password >password; chronik topic list -b orders-chronik.$NS:9092 --user shop --password-file password --timeout 2m", "orders")
 	r.undisturbed(func() {
 		r.refused(upgrade+"-f wider.yaml", "--allow-moving-keys")
 		r.refused(upgrade+"--set-file apply.file=shorter.yaml", "--allow-data-loss")

@@ -84,8 +84,6 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	r.must("helm install orders $CHRONIK_EARLIER_CHART --set image.tag=earlier,tls.secretName=orders-certs,settings.num-partitions=2")
 	r.ready()
 	r.works()
-	r.must(upgrade)
-	r.ready()
 	r.must(upgrade + "--set image.tag=latest --set 'settings.kafka-addr={0.0.0.0:9092,0.0.0.0:9094?name=second}'")
 	r.ready()
 	r.works()

@@ -203,7 +203,7 @@ count replaced 'topologyKey: topology.kubernetes.io/zone' 1
 rejected "$own_spread=DoNotSchedule,zones.spread=hard" 'remove one of them'
 rejected zones.spread=required 'soft or hard'
 rejected zones.spread=hard,nodes=2 'at least 3 nodes'
-rejected image.tag=v0.7.0 '0.8.0 or later'
+rejected image.tag=v0.8.0 '0.9.0 or later'
 
 render observed --set podMonitor.enabled=true,prometheusRule.enabled=true,grafanaDashboard.enabled=true
 expect observed 'grafana_dashboard: "1"'

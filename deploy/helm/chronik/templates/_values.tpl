@@ -8,8 +8,8 @@
 {{- if and .Values.tls.certManager.issuerRef (not (include "chronik.tls" .)) -}}
   {{- fail "tls.certManager.issuerRef needs tls.certManager.enabled=true" -}}
 {{- end -}}
-{{- if regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) -}}
-  {{- fail "this chart needs an image of release 0.8.0 or later: change image.tag" -}}
+{{- if regexMatch `^v?0\.[0-8](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) -}}
+  {{- fail "this chart needs an image of release 0.9.0 or later: change image.tag" -}}
 {{- end -}}
 {{- range $name, $value := dict "openShift" .Values.openShift "zones.mustSurviveLoss" .Values.zones.mustSurviveLoss
     "prometheusRule.enabled" .Values.prometheusRule.enabled "grafanaDashboard.enabled" .Values.grafanaDashboard.enabled -}}
