@@ -23,8 +23,8 @@ groups:
         annotations:
           summary: 'Cluster {{ $labels.job }} has no metadata leader (active controller)'
           description: >-
-            Topics, configs and users can't be changed, and starting nodes can't catch up. Start the nodes that are
-            down to restore a majority of the metadata voters.
+            Topics, configs and users can't be changed, and starting nodes can't catch up. Authenticated clients are
+            not served after 30 seconds. Start the nodes that are down to restore a majority of the metadata voters.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknometadataleader
       - alert: ChronikPartitionsLeaderless
         expr: max by (job) (chronik_partitions_leaderless) > 0
