@@ -161,7 +161,7 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 		s.line()
 	}
 	p.must(p.next(heading, "export"))
-	p.must(p.next(heading, "chronik acl allow"))
+	p.must(p.next(heading, "chronik cert client billing"))
 	poll.Until(t, bound, "the single node's topic has three replicas", func() bool {
 		return regexp.MustCompile(`numbers +1 +3 `).MatchString(p.must("chronik topic list\n"))
 	})
