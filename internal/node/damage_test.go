@@ -68,6 +68,16 @@ func (n *testNode) segmentOf(t *testing.T, topic string) string {
 	return file
 }
 
+// segmentWith is segmentOf, but flushes until the file has a text, because a follower may not have applied it yet.
+func (n *testNode) segmentWith(t *testing.T, topic, text string) (file string) {
+	t.Helper()
+	poll.Until(t, bound, "the segment has "+text, func() bool {
+		file = n.segmentOf(t, topic)
+		return strings.Contains(n.read(t, file), text)
+	})
+	return file
+}
+
 func (n *testNode) read(t *testing.T, file string) string {
 	t.Helper()
 	b, err := vfs.ReadFile(n.fs, file, 64<<20)
@@ -146,14 +156,7 @@ func TestAChangedBatchWithARightCRCIsRepaired(t *testing.T) {
 			bad = n
 		}
 	}
-	var file string
-	poll.NoError(t, bound, func() error { // a follower may apply records after their acknowledgement
-		file = bad.segmentOf(t, "orders")
-		if !strings.Contains(bad.read(t, file), "value 19") {
-			return fmt.Errorf("node %d has not applied everything", bad.cfg.ID())
-		}
-		return nil
-	})
+	file := bad.segmentWith(t, "orders", "value 19")
 	sound := bad.read(t, file)
 	b := []byte(sound)
 	at := strings.Index(sound, "value 7")

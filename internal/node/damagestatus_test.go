@@ -25,8 +25,7 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 	n, c := nodes[0], client(t, nodes)
 	createTopics(t, c, 2, 1, "orders")
 	produce(t, c, "orders", 0, "first value")
-	file := n.segmentOf(t, "orders")
-	poll.Until(t, bound, "the record is in its file", func() bool { return strings.Contains(n.read(t, file), "first value") })
+	file := n.segmentWith(t, "orders", "first value")
 	status := func(healthy bool, want string) {
 		t.Helper()
 		poll.NoError(t, bound, func() error {

@@ -28,8 +28,7 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	files := map[*testNode]string{}
 	var fenced *testNode
 	for _, n := range nodes {
-		files[n] = n.segmentOf(t, "orders")
-		poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+		files[n] = n.segmentWith(t, "orders", "value 19")
 		if n != leader {
 			fenced = n
 		}
@@ -97,8 +96,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	nodes, c := withOrders(t, 20, 0, steady)
 	leader := leaderOf(t, nodes, "orders", 0)
 	bad := nodes[int(leader.cfg.ID())%len(nodes)]
-	file := bad.segmentOf(t, "orders")
-	poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(bad.read(t, file), "value 19") })
+	file := bad.segmentWith(t, "orders", "value 19")
 	disk := bad.fs.(*vfs.Mem)
 	slow := disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 	if err := disk.FlipBit(file, int64(strings.Index(bad.read(t, file), "value 7")), 4); err != nil {
@@ -153,8 +151,7 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == leader })
 	bad, next := rest[:2], rest[2]
 	for _, n := range bad {
-		file, disk := n.segmentOf(t, "orders"), n.fs.(*vfs.Mem)
-		poll.Until(t, bound, "the record is applied", func() bool { return strings.Contains(n.read(t, file), "value") })
+		file, disk := n.segmentWith(t, "orders", "value"), n.fs.(*vfs.Mem)
 		disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 		if err := disk.FlipBit(file, int64(strings.Index(n.read(t, file), "value")), 4); err != nil {
 			t.Fatal(err)
@@ -199,8 +196,7 @@ func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound
 	}
 	files := map[*testNode]string{}
 	for _, n := range nodes {
-		files[n] = n.segmentOf(t, "orders")
-		poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+		files[n] = n.segmentWith(t, "orders", "value 19")
 	}
 	flip = func(n *testNode) {
 		at := strings.Index(n.read(t, files[n]), "alue 7") - 1

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func logEnds(t *testing.T, topic string) (starts, ends []int64) {
@@ -81,7 +83,7 @@ func TestFailedLookupByTimeDeletesNothing(t *testing.T) {
 	must(t, "first\nsecond\n", "produce", "t")
 	must(t, "", "consume", "t", "-g", "g", "-n", "1")
 	emptied(t, "g")
-	damage(t, fs, "/data/topics/t")
+	poll.Until(t, bound, "the batch is in its file", func() bool { return damage(fs, "/data/topics/t") })
 	for _, args := range []string{"topic trim t --before 3h", "group seek g --to 3h --execute"} {
 		if code, out, errs := chronik(t, "", strings.Fields(args)...); code != 1 || !strings.Contains(errs, "looked up") {
 			t.Errorf("chronik %s: code %d, %s%s", args, code, out, errs)
@@ -95,23 +97,16 @@ func TestFailedLookupByTimeDeletesNothing(t *testing.T) {
 	}
 }
 
-// damage flips a bit in the first batch of every segment below dir.
-func damage(t *testing.T, fs *vfs.Mem, dir string) {
-	t.Helper()
-	names, err := fs.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range names {
+// damage flips a bit in the first batch of a segment below dir. It reports false while no batch has reached a file.
+func damage(fs *vfs.Mem, dir string) bool {
+	names, _ := fs.List(dir)
+	return slices.ContainsFunc(names, func(name string) bool {
 		name = path.Join(dir, name)
 		if path.Ext(name) == ".log" {
-			if err := fs.FlipBit(name, 70, 1); err != nil {
-				t.Fatal(err)
-			}
-		} else if info, err := fs.Stat(name); err == nil && info.IsDir {
-			damage(t, fs, name)
+			return fs.FlipBit(name, 70, 1) == nil
 		}
-	}
+		return damage(fs, name)
+	})
 }
 
 // atTerminal runs a command line in a new terminal, and returns the output of the terminal.
