@@ -111,11 +111,19 @@ func TestAWrongClockStampsNothing(t *testing.T) {
 	wrong.clock.(*settableClock).jump(-30 * 24 * time.Hour)
 	post := func() {
 		t.Helper()
-		resp, err := http.Post("http://"+wrong.HTTPAddr()+"/topics/t/records", "text/plain", strings.NewReader("by HTTP"))
-		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatal(resp, err)
-		}
-		resp.Body.Close()
+		// A node that has just started counts as network-partitioned until its next probe, and does not wait for a leader.
+		poll.Until(t, bound, "the record is written", func() bool {
+			resp, err := http.Post("http://"+wrong.HTTPAddr()+"/topics/t/records", "text/plain", strings.NewReader("by HTTP"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			resp.Body.Close()
+
+			if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable {
+				t.Fatal(resp)
+			}
+			return resp.StatusCode == http.StatusOK
+		})
 	}
 	produce(t, c, "t", 0, "with the client's time")
 	post()
