@@ -2,15 +2,10 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/admin/change"
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -38,44 +33,4 @@ func clusterRemove(o *session.Options) *cobra.Command {
 		})}
 	do.Flag(cmd.Flags())
 	return cmd
-}
-
-func clusterElect(o *session.Options) *cobra.Command {
-	return &cobra.Command{Use: "elect [TOPIC...]", Short: "Run a preferred or unclean leader election",
-		Long: "Transfer each partition's leadership to its preferred leader, which is its first replica. If no topics " +
-			"are given, the election covers all partitions.",
-		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
-			var set kadm.TopicsSet
-			if len(names) > 0 {
-				topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
-				if err != nil {
-					return err
-				}
-				set = kadm.TopicsSet{}
-				for _, t := range topics.Sorted() {
-					if t.Err != nil {
-						return fmt.Errorf("%s: %w", t.Topic, t.Err)
-					}
-					set.Add(t.Topic, t.Partitions.Numbers()...)
-				}
-			}
-			all, err := s.Admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
-			if err != nil {
-				return err
-			}
-			moved := 0
-			var errs []error
-			for topic, parts := range all {
-				for p, r := range parts {
-					switch {
-					case r.Err == nil:
-						moved++
-					case !errors.Is(r.Err, kerr.ElectionNotNeeded):
-						errs = append(errs, fmt.Errorf("%s-%d: %w", topic, p, client.Refusal(r.Err, r.ErrMessage)))
-					}
-				}
-			}
-			fmt.Fprintf(s.Errs, "%d leaderships moved\n", moved)
-			return errors.Join(errs...)
-		})}
 }
