@@ -166,8 +166,9 @@ func (p *profile) diskUsage() float64 {
 
 // checkUsageLevelsOff lets the load run to its end. In the last sixth of the run, no resource may grow by over a tenth.
 func (p *profile) checkUsageLevelsOff(early []float64) {
+	// A measurement averages two minutes, in which the nodes must already have the drained nodes' replicas.
 	lastSixth := p.length / 6
-	p.hold(p.length - lastSixth - time.Since(p.began))
+	p.hold(max(p.length-lastSixth-time.Since(p.began), p.length/20))
 	late := p.measureUsage()
 	p.hold(lastSixth)
 	last := p.measureUsage()
