@@ -91,10 +91,10 @@ func TestProduction(t *testing.T) {
 	p.step("rotate the certificates and the CA", p.rotateCertificates)
 	p.step("a certificate expires", p.expireCertificate)
 	p.step("steady load", func() { p.hold(p.length / 6) })
+	early := p.measureUsage()
+
 	p.step("replay a tiered topic", p.replay)
 	p.step("lose the bucket for remote replication", p.loseReplicationBucket)
-	early := p.measureUsage() // The replay has filled the cache of tiered storage.
-
 	p.step("lose a rack", p.loseRack)
 	p.step("the rack returns", p.returnRack)
 	p.step("replace a disk", p.replaceDisk)
