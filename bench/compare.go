@@ -27,6 +27,7 @@ type comparison struct {
 	tls      bool          // all connections are encrypted
 	limit    time.Duration // of the whole run: a row that would exceed it is skipped
 	defaults bool          // neither NATS nor the other modes of durability are measured
+	synced   bool          // with defaults, Kafka is measured with flush.messages=1 too
 	disk     float64       // bytes a second
 	began    time.Time
 	took     map[string]time.Duration // how long a row took, by its name
@@ -288,7 +289,7 @@ func (c *comparison) columnsOf(r row) []turn {
 		if s.column == ours && r.bothModes && !c.defaults {
 			out = append(out, turn{column: cached, system: s, configs: writeCaching})
 		}
-		if s.column == theirs && r.bothModes && !c.defaults {
+		if s.column == theirs && r.bothModes && (c.synced || !c.defaults) {
 			out = append(out, turn{column: flushed, system: s, configs: map[string]*string{"flush.messages": kadm.StringPtr("1")}})
 		}
 	}

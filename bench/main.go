@@ -135,6 +135,7 @@ func main() {
 	flag.BoolVar(&p.proxyMode, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
 	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
 	flag.BoolVar(&p.defaults, "defaults", false, "compare measures only Chronik and Kafka, each with its default durability")
+	flag.BoolVar(&p.synced, "synced", false, "with -defaults, compare also measures Kafka with flush.messages=1")
 	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, "+
 		"and then up to three times as long until its latency is steady; the other systems get a sixth of it; "+
 		"on volumes, Chronik fills its write-ahead log once, for this long at most")
@@ -186,7 +187,7 @@ type program struct {
 	brokers, pids, dir, server, serverFlags, rows, plot string
 	against, volume                                     string
 	nodes                                               int
-	tls, proxyMode, caching, defaults                   bool
+	tls, proxyMode, caching, defaults, synced           bool
 	warmUp, limit                                       time.Duration
 	set                                                 map[string]string // all flags that were given
 }
@@ -383,7 +384,7 @@ func (b *bench) runAll(ctx context.Context, todo []row, set map[string]string) (
 }
 
 func (p *program) compare(ctx context.Context, rows []row) (err error) {
-	c := &comparison{dir: p.dir, set: maps.Clone(p.set), rows: rows, rounds: 3, warmUp: p.warmUp, limit: p.limit, tls: p.tls, defaults: p.defaults}
+	c := &comparison{dir: p.dir, set: maps.Clone(p.set), rows: rows, rounds: 3, warmUp: p.warmUp, limit: p.limit, tls: p.tls, defaults: p.defaults, synced: p.synced}
 	if n, ok := p.set["rounds"]; ok {
 		if c.rounds, err = strconv.Atoi(n); err != nil || c.rounds < 1 {
 			return fmt.Errorf("-rounds is %s", n)
